@@ -59,7 +59,9 @@ type Cluster struct {
 	// AnyListOffsetsVersion serves -6 at every version of ListOffsets from 1 on. Brokers serve it only from version 11 on.
 	AnyListOffsetsVersion bool                     `yaml:"any_list_offsets_version"`
 	ReplicaBootstrap      rewrite.ReplicaBootstrap `yaml:"replica_bootstrap"`
-	Tiering               Tiering                  `yaml:"tiering"`
+	// TrustMetadataManager lets replicas skip although the cluster has another metadata manager, whose data tiergate cannot check.
+	TrustMetadataManager bool    `yaml:"trust_metadata_manager"`
+	Tiering              Tiering `yaml:"tiering"`
 	// Monitor exports the progress of uploads. If it is nil, the monitor is off.
 	Monitor *Monitor `yaml:"monitor"`
 }

@@ -29,10 +29,9 @@ type replicaMetrics struct {
 	board      replica.Board
 	lines      *rate.Limiter
 	suppressed atomic.Int64
-	denials    logLimiter
 	noRights   logLimiter
-	// metadataRisks limits the warnings about __remote_log_metadata, which would be the same for every partition.
-	metadataRisks logLimiter
+	// refusals limits the warnings about permissions and metadata, which would be the same for every partition.
+	refusals logLimiter
 }
 
 func newReplicaMetrics() *replicaMetrics {
@@ -97,13 +96,7 @@ func (r *replicaMetrics) observe(s *Server, listener string, e replica.Event) {
 			fields = append(fields, "error", errorName(d.ErrorCode))
 		}
 		s.log.Info("replica bootstrap", fields...)
-		if d.ConfigDenied {
-			if _, ok := r.denials.allow(); ok {
-				s.log.Warn("a replica skips although copying may be disabled for its topic; "+
-					"grant DESCRIBE_CONFIGS on it to the brokers or to tiergate", fields...)
-			}
-		}
-		r.warnOfMetadata(s, d, fields)
+		r.warnOfRefusal(s, d.Outcome, fields)
 		if d.Outcome == replica.NoSafeStart {
 			s.log.Warn("a replica starts inside an aborted transaction, as it does without tiergate; rebuild it after the next uploads, "+
 				"or as leader it can deliver aborted records", fields...)
@@ -122,18 +115,23 @@ func (r *replicaMetrics) observe(s *Server, listener string, e replica.Event) {
 	}
 }
 
-func (r *replicaMetrics) warnOfMetadata(s *Server, d replica.Decision, fields []any) {
-	var msg string
-	switch {
-	case d.Outcome == replica.MetadataAtRisk:
-		msg = "a replica does not skip, because __remote_log_metadata has a single replica or none in sync on another broker"
-	case d.MetadataDenied:
-		msg = "a replica skips although __remote_log_metadata may have a single replica; grant DESCRIBE on it to the brokers or to tiergate"
-	default:
+// refusalCauses are the outcomes whose cause an operator can remove.
+var refusalCauses = map[replica.Outcome]string{
+	replica.MetadataAtRisk: "__remote_log_metadata has a single replica or none in sync on another broker",
+	replica.Denied:         "a lookup was denied; grant DESCRIBE and READ on its topic to the brokers",
+	replica.ConfigDenied:   "its topic's config is not known; grant DESCRIBE_CONFIGS on the topic to the brokers or to tiergate",
+	replica.MetadataDenied: "__remote_log_metadata cannot be checked; grant DESCRIBE on it to the brokers or to tiergate",
+	replica.OtherMetadataManager: "the cluster has no __remote_log_metadata; " +
+		"set trust_metadata_manager if the data of its metadata manager survives the loss of a disk",
+}
+
+func (r *replicaMetrics) warnOfRefusal(s *Server, outcome replica.Outcome, fields []any) {
+	cause, known := refusalCauses[outcome]
+	if !known {
 		return
 	}
-	if n, ok := r.metadataRisks.allow(); ok {
-		s.log.Warn(msg, append(fields, "similar", n)...)
+	if n, ok := r.refusals.allow(); ok {
+		s.log.Warn("a replica does not skip, because "+cause, append(fields, "similar", n)...)
 	}
 }
 

@@ -62,6 +62,7 @@ func (s *session) follower() *replica.Follower {
 			Report: func(event replica.Event) { server.metrics.replicas.observe(server, e.Listener, event) },
 		})
 	}
+	s.replica.follower.TrustMetadataManager = s.advertised.Rules.TrustMetadataManager
 	return s.replica.follower
 }
 

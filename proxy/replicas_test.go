@@ -75,11 +75,19 @@ func (l *leader) respondUnlessGuard(frame []byte) []byte {
 	switch kmsg.Key(codec.RequestKey(frame)) {
 	case kmsg.Metadata:
 		return responseFrame(id, &kmsg.MetadataResponse{Version: version, Topics: []kmsg.MetadataResponseTopic{{
+			Topic: new(codec.RemoteLogMetadata), Partitions: []kmsg.MetadataResponseTopicPartition{{Leader: 7, Replicas: []int32{7, 8}, ISR: []int32{7, 8}}},
+		}, {
 			Topic: new("t"), TopicID: [16]byte{'t'},
 			Partitions: []kmsg.MetadataResponseTopicPartition{{LeaderEpoch: 3, Replicas: []int32{1, l.follower.Load()}, ISR: []int32{1}}},
 		}}})
 	case kmsg.DescribeConfigs:
-		return responseFrame(id, &kmsg.DescribeConfigsResponse{Version: version, Resources: []kmsg.DescribeConfigsResponseResource{{ResourceName: "t"}}})
+		return responseFrame(id, &kmsg.DescribeConfigsResponse{Version: version, Resources: []kmsg.DescribeConfigsResponseResource{{
+			ResourceName: "t", Configs: []kmsg.DescribeConfigsResponseResourceConfig{
+				{Name: "remote.storage.enable", Value: new("true")},
+				{Name: "retention.ms", Value: new("-1")},
+				{Name: "local.retention.ms", Value: new("3600000")},
+			},
+		}}})
 	case kmsg.Fetch:
 		if version == codec.FetchGuard {
 			return nil
@@ -312,7 +320,8 @@ func TestReplicaBootstrapModes(t *testing.T) {
 		{requested, 9, 9, 2, -6, "400", true},
 		{requested, 10, 10, 0, -6, "400", true},
 		{requested, 11, 10, 2, -6, "400", true},
-		{requested, 10, 11, 2, -6, "400", false},
+		{requested, 10, 11, 2, -6, "400", true},
+		{requested, 11, 11, 2, -6, "400", true},
 		{requested, 10, 10, 2, -4, "100", false},
 		{requested, 10, 10, -1, -6, "error 35", false},
 		{requested, 10, 9, -2, -6, "error 35", false},

@@ -15,9 +15,8 @@ import (
 type ReplicaBootstrap uint8
 
 const (
-	// ReplicaBootstrapRequested serves -6 at versions 9 and 10, which every broker refuses. A
-	// follower with KIP-1023 sends it while metadata.version is below 4.2. It has no effect with
-	// PendingUploadOff.
+	// ReplicaBootstrapRequested serves -6, which a follower with KIP-1023 sends, at versions 9 to 11. It has no effect
+	// with PendingUploadOff.
 	ReplicaBootstrapRequested ReplicaBootstrap = iota
 	// ReplicaBootstrapAlways serves -4 and -6 at versions 8 to 11, in front of native brokers too.
 	ReplicaBootstrapAlways

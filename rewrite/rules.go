@@ -95,6 +95,8 @@ type Rules struct {
 	AnyListOffsetsVersion bool
 	// ReplicaBootstrap is the mode for replicas.
 	ReplicaBootstrap ReplicaBootstrap
+	// TrustMetadataManager lets replicas skip in a cluster without __remote_log_metadata.
+	TrustMetadataManager bool
 	// Uploads enables -5 and -6 in front of brokers whose highest version of ListOffsets is 8 (Kafka 3.6 to 3.8),
 	// unless PendingUpload is off. If Uploads is nil, requests to such brokers pass unchanged.
 	Uploads Uploads

@@ -32,8 +32,10 @@ type Segments struct {
 	partitions map[partitionID]map[UUID]*remoteSegment
 	// deleted has an entry for each partition of KeepDeleted.
 	deleted map[partitionID]*deletedSegments
-	room    int
-	rec     record
+	// from has an entry for each partition of Ignore.
+	from map[partitionID]int64
+	room int
+	rec  record
 }
 
 // deletedSegments are the finished segments whose deletion has begun, and that end at or above from.
@@ -63,12 +65,20 @@ func (s *remoteSegment) epochAt(offset int64) int32 {
 
 // NewSegments returns a collection for at most limit segments.
 func NewSegments(limit int) *Segments {
-	return &Segments{partitions: map[partitionID]map[UUID]*remoteSegment{}, deleted: map[partitionID]*deletedSegments{}, room: limit}
+	return &Segments{
+		partitions: map[partitionID]map[UUID]*remoteSegment{}, deleted: map[partitionID]*deletedSegments{},
+		from: map[partitionID]int64{}, room: limit,
+	}
 }
 
 // Choose selects a partition whose segments are collected. It must be called before the first Apply.
 func (x *Segments) Choose(topic UUID, partition int32) {
 	x.partitions[partitionID{topic, partition}] = map[UUID]*remoteSegment{}
+}
+
+// Ignore leaves out the segments of a chosen partition that end below an offset. It must be called before the first Apply.
+func (x *Segments) Ignore(topic UUID, partition int32, below int64) {
+	x.from[partitionID{topic, partition}] = below
 }
 
 // KeepDeleted makes Uploads also return the deleted segments of a chosen partition that end at or above an offset. They count
@@ -116,14 +126,14 @@ func (x *Segments) Apply(value []byte) error {
 	case r.Key == remoterecord.KeyPartitionDelete:
 		x.room += len(segments)
 		clear(segments)
-	case r.Key == remoterecord.KeySegment && known == nil:
+	case r.Key == remoterecord.KeySegment && known == nil && r.End >= x.from[partitionID{r.Topic, r.Partition}]:
 		if x.room--; x.room < 0 {
 			return ErrFull
 		}
 		epochs, err := r.epochs()
 		segments[r.Segment] = &remoteSegment{epochs: epochs, start: r.Start, end: r.End, maxTimestamp: r.MaxTimestamp}
 		return err
-	case r.Key == remoterecord.KeySegment || known == nil: // The record was sent twice, or its segment is already deleted.
+	case r.Key == remoterecord.KeySegment || known == nil: // The record was sent twice, or its segment is deleted or ignored.
 	case r.State == remoterecord.CopyFinished:
 		known.finished = true
 	default:

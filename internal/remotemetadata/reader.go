@@ -56,6 +56,8 @@ type Reader struct {
 type Wanted struct {
 	TopicID   [16]byte
 	Partition int32
+	// From leaves out the segments that end below this offset.
+	From int64
 	// DeletedFrom also collects the deleted segments that end at or above this offset, unless it is nil.
 	DeletedFrom *int64
 	// Done is called once, with the segments or with the reason why they are not known. Up to Reader.Parallel goroutines
@@ -153,6 +155,7 @@ func (r *reading) collect(ctx context.Context, from *source, wanted []Wanted) {
 	segments := tiered.NewSegments(r.MaxSegments)
 	for _, w := range wanted {
 		segments.Choose(w.TopicID, w.Partition)
+		segments.Ignore(w.TopicID, w.Partition, w.From)
 		if w.DeletedFrom != nil {
 			segments.KeepDeleted(w.TopicID, w.Partition, *w.DeletedFrom)
 		}

@@ -43,8 +43,6 @@ type statusKey struct {
 type posted struct {
 	reason      Reason
 	since, seen time.Time
-	// topicID is set once the replica has been let build.
-	topicID string
 }
 
 // pauseKey names the lookups that are not sent for a while, by the outcome that this causes.
@@ -85,7 +83,7 @@ func (b *Board) post(k statusKey, reason Reason, now time.Time) {
 	case reason == 0:
 		delete(b.statuses, k)
 	case ok && now.Sub(p.seen) <= statusTTL:
-		b.statuses[k] = posted{reason, p.since, now, p.topicID}
+		b.statuses[k] = posted{reason, p.since, now}
 	case ok || len(b.statuses) < maxStatuses:
 		if b.statuses == nil {
 			b.statuses = map[statusKey]posted{}
@@ -95,26 +93,13 @@ func (b *Board) post(k statusKey, reason Reason, now time.Time) {
 }
 
 // keep lets a replica whose build begins stay for maxDownload, or until the next post.
-func (b *Board) keep(k statusKey, topicID string, now time.Time) {
+func (b *Board) keep(k statusKey, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if p, ok := b.statuses[k]; ok {
-		p.seen, p.topicID = now.Add(maxDownload-statusTTL), topicID
+		p.seen = now.Add(maxDownload - statusTTL)
 		b.statuses[k] = p
 	}
-}
-
-// names returns by their ids the topics of replicas whose builds have begun.
-func (b *Board) names(listener string) map[string]string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	names := map[string]string{}
-	for k, p := range b.statuses {
-		if k.listener == listener && p.topicID != "" {
-			names[p.topicID] = k.topic
-		}
-	}
-	return names
 }
 
 func (b *Board) reason(k statusKey, now time.Time) Reason {

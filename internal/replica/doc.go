@@ -42,11 +42,16 @@
 // No leader epoch may begin at X. After an unclean election, the last remote segment can reach beyond X, with records
 // that the partition has lost. A follower would start at the end of that segment, and so miss the new records below it.
 //
+// The topic's local retention must be shorter than its retention. Otherwise every disk is meant to keep every record, and
+// turning remote storage off loses none. A follower that requests -6 itself is exempt, since Kafka gives it X too (config.go).
+//
 // Uploads must not be disabled. That is the first step in turning tiered storage off, after which a replica has only its
 // local records.
 //
 // Every other replica must be empty, or reach at least to the start. If one that ends below it became leader, the new
 // replica would be truncated, and lose its leader epochs.
+//
+// A condition that cannot be checked has failed.
 //
 // # The skipped records stay findable (metadata.go)
 //
@@ -56,9 +61,10 @@
 // nothing here, since the leader keeps it in memory. So that partition must have a leader, and an in-sync replica on
 // another broker. It must also have two replicas, or the next disk that is replaced could have the same effect.
 //
-// If the topic does not exist, the cluster has another metadata manager, of which tiergate knows nothing. If no client
-// may describe the topic, a follower skips with a warning: it can start at X only if it has just read the metadata
-// itself. A prepared replica gives no such evidence, so it does not skip unless its broker names another manager.
+// If the topic does not exist, the cluster has another metadata manager, for which the operator must vouch.
+//
+// A follower can start at X only if it has just found the remote segment before it. A prepared replica gives no such
+// evidence, and the leader's -5 outlives its segments. So tiergate prepare reads the topic before it writes a directory.
 //
 // # The next rebuild is safe too (exact.go, exact_aborted.go)
 //
@@ -87,14 +93,10 @@
 //
 // # Moving (move.go)
 //
-// With a Mover, a follower below X gets OFFSET_MOVED_TO_TIERED_STORAGE although the leader has its offset. The
-// high watermark is at least X, so such a replica is not in sync. Until its Fetch shows the new start, its offset
-// may be that of a log which it has dropped, and records would fail the partition. So it gets the error again,
-// or OFFSET_OUT_OF_RANGE to take the move back.
-//
-// If tiergate dies or freezes during a build, nobody takes the move back. So where L is above 0, the replica is first
-// rewound to 0, which the leader itself refuses. Where L is 0, no offset below the log end is refused. One above it is,
-// but a follower that is cut off there starts at the leader's end, without epochs. So that window stays.
+// A Mover chooses only among the replicas that the leader itself sends to remote storage, and changes only the offset that
+// they get for -4. A download that Kafka would not make could lose records: if the machine loses power before the epochs are
+// on the disk, the replica joins the ISR without them, and nothing may be watching by then. Until a build succeeds, the
+// follower fetches at an offset that the leader refuses. So if tiergate leaves at any time, Kafka builds the replica at L.
 //
 // # Other partitions go on (pace.go, session.go)
 //

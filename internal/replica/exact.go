@@ -6,14 +6,12 @@ package replica
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/codec"
 	"tiergate/internal/lookup"
 )
 
@@ -27,13 +25,8 @@ const (
 	maxEpochs = 10_000
 )
 
-var (
-	// ErrLeaderLacksEpochs is a leader that would pass its own damage on.
-	ErrLeaderLacksEpochs = errors.New("the leader lacks the leader epochs of its remote log")
-	// ErrMetadataDenied is a metadata topic that may not be described. A follower cannot skip unless it finds the metadata,
-	// but a prepared replica can, so DecideExact does not take that risk.
-	ErrMetadataDenied = fmt.Errorf("%s: %w", codec.RemoteLogMetadata, kerr.TopicAuthorizationFailed)
-)
+// ErrLeaderLacksEpochs is a leader that would pass its own damage on.
+var ErrLeaderLacksEpochs = errors.New("the leader lacks the leader epochs of its remote log")
 
 // Wanted is a replica that has no log yet.
 type Wanted struct {
@@ -47,6 +40,8 @@ type Target struct {
 	Node int32
 	// OtherMetadataManager is set if the broker does not keep the metadata of remote segments in __remote_log_metadata.
 	OtherMetadataManager bool
+	// TrustMetadataManager is that of Question.
+	TrustMetadataManager bool
 }
 
 // Exact is where a replica may start. Only Outcome and Err are set unless it is Skipped.
@@ -97,7 +92,10 @@ func DecideExact(ctx context.Context, brokers Brokers, leader int32, target Targ
 	for first := 0; first < len(wanted); first += rowsPerRequest {
 		all := &exactStarts{leaderID: leader, leader: node{brokers, leader}, brokers: brokers, target: target}
 		for i := first; i < min(first+rowsPerRequest, len(wanted)); i++ {
-			q := Question{Leader: all.leader, Brokers: brokers, Topic: wanted[i].Topic, Partition: wanted[i].Index, Replica: target.Node}
+			q := Question{
+				Leader: all.leader, Brokers: brokers, Topic: wanted[i].Topic, Partition: wanted[i].Index, Replica: target.Node,
+				TrustMetadataManager: target.TrustMetadataManager,
+			}
 			all.open = append(all.open, &exactStart{Question: q, latest: wanted[i].Latest, result: &results[i]})
 		}
 		all.decide(ctx)
@@ -191,32 +189,28 @@ func (all *exactStarts) readLogs(ctx context.Context) error {
 }
 
 func (all *exactStarts) readConfigs(ctx context.Context) error {
-	configs, err := lookup.TopicConfigs(ctx, all.leader, all.topics(), copyDisableConfig)
+	configs, _ := lookup.TopicConfigs(ctx, all.leader, all.topics(), ConfigNames()...) // each topic has the error too
 	for _, s := range all.open {
-		switch config := configs[s.Topic]; {
-		case config.Err != nil:
-			s.fail(config.Err)
-		case config.Values[copyDisableConfig] == "true":
-			s.refuse(CopyDisabled)
+		switch against, err := s.byConfig(configs[s.Topic]); {
+		case err != nil:
+			s.fail(err)
+		case against != Undecided:
+			s.refuse(against)
 		}
 	}
-	return err
+	return nil
 }
 
-func (all *exactStarts) checkMetadata(ctx context.Context) error {
-	if all.target.OtherMetadataManager {
-		return nil
-	}
-	metadata, err := describeMetadataTopic(ctx, all.leader, nil)
-	if err != nil {
-		return err
-	}
-	if metadata.denied {
-		return ErrMetadataDenied
+func (all *exactStarts) checkMetadata(ctx context.Context) (err error) {
+	metadata := &metadataTopic{} // A topic that an earlier manager has left says nothing.
+	if !all.target.OtherMetadataManager {
+		if metadata, err = describeMetadataTopic(ctx, all.leader, nil); err != nil {
+			return err
+		}
 	}
 	for _, s := range all.open {
-		if metadata.atRisk(s.topic.id, s.Partition, s.Replica) {
-			s.refuse(MetadataAtRisk)
+		if against := s.byMetadata(metadata, s.topic.id); against != Undecided {
+			s.refuse(against)
 		}
 	}
 	return nil

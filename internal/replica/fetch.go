@@ -17,7 +17,6 @@ const (
 	// FirstFetch is the first one with LastFetchedEpoch, and LastFetch the last that is known.
 	FirstFetch, LastFetch = 12, 18
 	fetchTopicIDs         = 13
-	fetchMoved            = 14 // with metadata.version 3.5, from which on a follower can request -4
 	fetchReplicaState     = 15 // the replica id is in tag 1
 )
 
@@ -152,14 +151,9 @@ func FromReplica(frame []byte) bool { return eachRow(frame, func(row) {}) >= 0 }
 
 // Edits are the errors that hidden partitions get in one Fetch response. They implement rewrite.PartitionEditor.
 type Edits struct {
-	errors map[key]edit
-	topic  string
-}
-
-type edit struct {
-	code int16
-	// logStart is the leader's, or -1. Up to Kafka 4.1, a follower that is moved deletes what is below it.
-	logStart int64
+	// rewound are the partitions that get OFFSET_OUT_OF_RANGE.
+	rewound map[key]bool
+	topic   string
 }
 
 // Topic takes the id or name of the partitions that follow.
@@ -169,11 +163,9 @@ func (e *Edits) Topic(topic []byte) { e.topic = string(topic) }
 //
 //nolint:gosec // Kafka's integers are signed, and each conversion keeps the width.
 func (e *Edits) Partition(fields []byte) {
-	const errorAt, logStartAt = 4, 22
-	to, ok := e.errors[key{e.topic, readInt32(fields)}]
-	if ok && int16(binary.BigEndian.Uint16(fields[errorAt:])) == kerr.UnknownLeaderEpoch.Code {
-		binary.BigEndian.PutUint16(fields[errorAt:], uint16(to.code))
-		binary.BigEndian.PutUint64(fields[logStartAt:], uint64(to.logStart))
+	const errorAt = 4
+	if e.rewound[key{e.topic, readInt32(fields)}] && int16(binary.BigEndian.Uint16(fields[errorAt:])) == kerr.UnknownLeaderEpoch.Code {
+		binary.BigEndian.PutUint16(fields[errorAt:], uint16(kerr.OffsetOutOfRange.Code))
 	}
 }
 

@@ -29,12 +29,12 @@ func TestFetchOfRaftIsNoFollowers(t *testing.T) {
 
 // Only the error that hiding has caused is replaced. A follower must learn that its leader has gone, and keep its log.
 func TestEditsKeepOtherErrors(t *testing.T) {
-	fieldsOf := func(index int32, code int16, logStart int64) []byte {
+	fieldsOf := func(index int32, code int16) []byte {
 		b := binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint32(nil, uint32(index)), uint16(code))
-		return binary.BigEndian.AppendUint64(append(b, make([]byte, 16)...), uint64(logStart))
+		return append(b, make([]byte, 24)...)
 	}
-	hidden, moved := kerr.UnknownLeaderEpoch.Code, kerr.OffsetMovedToTieredStorage.Code
-	edits := Edits{errors: map[key]edit{{"t", 1}: {moved, 50}}}
+	hidden := kerr.UnknownLeaderEpoch.Code
+	edits := Edits{rewound: map[key]bool{{"t", 1}: true}}
 	for _, c := range []struct {
 		topic   string
 		index   int32
@@ -47,9 +47,9 @@ func TestEditsKeepOtherErrors(t *testing.T) {
 		{"t", 0, hidden, false},
 		{"u", 1, hidden, false},
 	} {
-		got, want := fieldsOf(c.index, c.code, -1), fieldsOf(c.index, c.code, -1)
+		got, want := fieldsOf(c.index, c.code), fieldsOf(c.index, c.code)
 		if c.changed {
-			want = fieldsOf(c.index, moved, 50)
+			want = fieldsOf(c.index, kerr.OffsetOutOfRange.Code)
 		}
 		edits.Topic([]byte(c.topic))
 		if edits.Partition(got); !bytes.Equal(got, want) {

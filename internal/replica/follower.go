@@ -43,6 +43,9 @@ const (
 // Follower is what is known of one connection of a replica. Its state is not shared, so a client that claims
 // a replica's id cannot change what that replica gets. It is not safe for concurrent use.
 type Follower struct {
+	// TrustMetadataManager is that of Question. It may change between two calls.
+	TrustMetadataManager bool
+
 	opts Options
 	// highest is the leader's highest version of ListOffsets, or -1 while that is unknown.
 	highest int16
@@ -77,8 +80,6 @@ type partition struct {
 	watch
 	start
 	move moveState
-	// emptied: it was rewound for a move that has not succeeded.
-	emptied bool
 	// nextLook is when a Mover sees it again, and unseen why it could not at the last look; Undecided if it could.
 	nextLook time.Time
 	unseen   Outcome
@@ -131,9 +132,6 @@ func (f *Follower) identify(p *partition, t *topic) {
 		}
 		p.topic = t.name
 		p.reason = cmp.Or(f.opts.Board.reason(f.statusKey(p), f.opts.Now()), p.reason)
-		if p.reason == Moving {
-			p.move.becomeReturning()
-		}
 	}
 	if len(f.byID) < maxPartitions && len(f.byName) < maxPartitions {
 		f.byID[key{p.topicID, p.index}], f.byName[key{t.name, p.index}] = p, p

@@ -96,30 +96,29 @@ func TestStories(t *testing.T) {
 		"KIP-1023 without a safe segment": {requested, nil, func(w *world) {
 			w.lastTiered, w.start, w.aborted = true, 100, []span{{390, 410}}
 		}, 100, "aborted_transaction 100"},
-		"moved in the middle of a copy": {requested, &always{Move}, func(w *world) {
-			w.local, w.logEnd, w.epochsFrom = 0, 150, 0
-			w.reread()
-		}, 400, "skipped 400, built 400"},
+		"moved":                                             {requested, &always{Move}, func(*world) {}, 400, "skipped 400, built 400"},
+		"moved from below the log start":                    {requested, &always{Move}, func(w *world) { w.start = 50 }, 400, "skipped 400, built 400"},
+		"chosen in the middle of a copy":                    {requested, &always{Move}, func(w *world) { w.holds(150) }, 0, ""},
+		"chosen, but the leader has all":                    {requested, &always{Move}, func(w *world) { w.local = 0 }, 0, ""},
+		"chosen, but the leader has all from its log start": {requested, &always{Move}, func(w *world) { w.start = 100 }, 100, ""},
 		"chosen, but at X already": {requested, &always{Move}, func(w *world) {
 			w.local, w.logEnd, w.epochsFrom = 0, 400, 0
 			w.reread()
 		}, 0, ""},
 		"not chosen": {requested, &always{Copy}, func(*world) {}, 100, ""},
-		"moved without remote storage": {requested, &always{Move}, func(w *world) {
-			w.local, w.noStorage = 0, true
+		"a move is taken back after a failed download": {requested, &always{Move}, func(w *world) {
+			w.noStorage = true
 			w.steps(3)
-			w.mover.(*always).choice = Copy
-		}, 0, "skipped 400, held no_epochs, released"},
+			w.mover.(*always).choice, w.noStorage = Copy, false
+		}, 100, "skipped 400"},
 		"a move is taken back on a new connection": {requested, &always{Move}, func(w *world) {
-			w.local, w.noStorage = 0, true
+			w.noStorage = true
 			w.step()
-			w.mover.(*always).choice = Copy
+			w.mover.(*always).choice, w.noStorage = Copy, false
 			w.connect()
-		}, 0, "skipped 400, held no_epochs, released"},
-		"a move that fails keeps the log": {requested, &always{Move}, func(w *world) {
-			w.local, w.logEnd, w.epochsFrom, w.blind = 0, 300, 0, true
-			w.reread()
-		}, 0, "skipped 400, not_built 0"},
+		}, 100, "skipped 400"},
+		"a move with an outage and an election": {requested, &always{Move}, outageAndElection, 400, "skipped 400, held no_epochs, skipped 400, released, built 400"},
+		"a move whose X is in no segment":       {requested, &always{Move}, func(w *world) { w.remote = w.remote[:2] }, 100, "skipped 400, not_built 100"},
 	} {
 		w := newWorld(usualLeader(), c.mode, c.mover)
 		c.fault(w)

@@ -5,7 +5,6 @@ package replica
 
 import (
 	"context"
-	"encoding/binary"
 	"slices"
 	"testing"
 	"time"
@@ -101,23 +100,10 @@ func TestSecondRewindAppliesTheRule(t *testing.T) {
 	}
 }
 
-// A follower takes this offset for its own log start. As leader it would delete the remote segments below it.
-func TestMoveNamesTheLeadersLogStart(t *testing.T) {
-	w := newWorld(usualLeader(), requested, &always{Move})
-	w.start = 50
-	frame, fields := w.frame(), make([]byte, 30)
-	w.follower.Passes(frame)
-	edits, _ := w.follower.Fetch(t.Context(), w.roundTrip, frame)
-	binary.BigEndian.PutUint16(fields[4:], uint16(kerr.UnknownLeaderEpoch.Code))
-	edits.Topic(topicID[:])
-	if edits.Partition(fields); binary.BigEndian.Uint64(fields[22:]) != 50 {
-		t.Errorf("the response has %x, want the log start 50", fields)
-	}
-}
-
 func TestWaitingForATurnIsNoFailure(t *testing.T) {
 	mover := &always{Move}
-	w := newWorld(usualLeader(), requested, mover).holds(250)
+	w := newWorld(usualLeader(), requested, mover)
+	w.start = 50 // The follower first moves to the log start, so it has not got X after one step.
 	w.step()
 	mover.choice = Wait
 	w.steps(int(2 * patience / time.Second))
@@ -126,22 +112,24 @@ func TestWaitingForATurnIsNoFailure(t *testing.T) {
 	}
 }
 
-// The connection broke after the build. The new one has no X to check the start against, so the log must tell first.
-func TestMoveIsNotResumedOnANewConnection(t *testing.T) {
-	w := newWorld(localLeader(), requested, &always{Move})
+// The connection broke after the build. The follower repeats the build, and is moved again.
+func TestMoveOnANewConnection(t *testing.T) {
+	w := newWorld(usualLeader(), requested, &always{Move})
 	w.downloading = func() bool {
 		w.connect()
+		w.downloading = nil
 		return true
 	}
-	if w.run(10) < 0 || w.builds != 1 || w.harm != "" {
+	if w.run(10) < 0 || w.builds != 2 || !skipped(w) || w.harm != "" {
 		t.Errorf("%d builds, harm %q", w.builds, w.harm)
 	}
 }
 
 func TestMoveIsTakenBackWhileTheLookupsFail(t *testing.T) {
-	w := newWorld(localLeader(), requested, &always{Move})
+	w := newWorld(usualLeader(), requested, &always{Move})
 	w.downloading = func() bool {
 		w.connect()
+		w.downloading = nil
 		changes(func(r *kmsg.MetadataResponse) { r.Topics[0].ErrorCode = kerr.UnknownServerError.Code })(w.leader)
 		return true
 	}
@@ -164,7 +152,7 @@ func (m *tardy) Choose(ctx context.Context, all []Candidate) []Choice {
 
 func TestSlowLookupsMoveOneReplicaForEachFetch(t *testing.T) {
 	mover := &tardy{always: always{Move}}
-	f, _ := crowd(requested, &always{Copy}, 10, localLeader)
+	f, _ := crowd(requested, &always{Copy}, 10, usualLeader)
 	f.mover, mover.fetcher = mover, f
 	f.connect()
 	for want := 1; want <= 3; want++ {
@@ -176,7 +164,7 @@ func TestSlowLookupsMoveOneReplicaForEachFetch(t *testing.T) {
 
 func TestSlowLookupsLeaveTimeForOtherPartitions(t *testing.T) {
 	mover := &tardy{always: always{Wait}}
-	f, _ := crowd(requested, &always{Copy}, 10, localLeader)
+	f, _ := crowd(requested, &always{Copy}, 10, usualLeader)
 	f.mover, mover.fetcher, f.backoff = mover, f, 100*time.Millisecond
 	f.connect()
 	if f.runFor(time.Minute, nil); mover.calls < 10 || mover.calls > 21 {
@@ -185,7 +173,7 @@ func TestSlowLookupsLeaveTimeForOtherPartitions(t *testing.T) {
 }
 
 func TestWaitingReplicasCostNoLookupsDuringARest(t *testing.T) {
-	f, _ := crowd(requested, &always{Move}, 3, localLeader)
+	f, _ := crowd(requested, &always{Move}, 3, usualLeader)
 	f.download, f.backoff = 4*time.Second, 100*time.Millisecond
 	f.fetch()
 	f.fetch()
@@ -196,19 +184,9 @@ func TestWaitingReplicasCostNoLookupsDuringARest(t *testing.T) {
 	}
 }
 
-func TestEmptiedReplicaGoesFirst(t *testing.T) {
-	f, _ := crowd(requested, &always{Move}, 2, usualLeader)
-	later, emptied := f.replicas[1], f.replicas[2].holds(250)
-	later.delayEnd = f.now.Add(time.Millisecond)
-	f.fetch()
-	if f.step(); !skipped(emptied) || skipped(later) {
-		t.Errorf("the emptied one starts at %d, and the other at %d", emptied.base, later.base)
-	}
-}
-
 func TestOnlyWhatAMoverChoosesSkips(t *testing.T) {
 	w := newWorld(usualLeader(), requested, &always{Copy})
-	if w.lastTiered = true; w.run(20) < 0 || w.base != 100 {
+	if w.run(20) < 0 || w.base != 100 {
 		t.Errorf("it starts at %d: %q", w.base, w.story())
 	}
 }

@@ -6,6 +6,7 @@ package replica
 import (
 	"cmp"
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"maps"
@@ -203,14 +204,12 @@ func (h *history) judge(w, alone *world) (price string, fault error) {
 	moved := h.mover != nil && h.had(w, func(e Event) bool { return e.Kind == Decided && e.Decision.Outcome == Skipped })
 	gone := h.mover != nil && !slices.Contains(h.gates, h.gate)
 	switch {
-	case w.stopped && h.cut[w] && w.local == 0:
-		return "stopped, since rebuild died during its build", nil
 	case !w.inSync() && alone.inSync():
 		return "", fmt.Errorf("it is stuck at %d, harm %q", w.offset, w.harm)
-	case w.dropped > 0 && !moved:
+	case w.dropped > 0:
 		return "", fmt.Errorf("it has dropped %d records", w.dropped)
-	case w.harm == "" && w.dropped > 0:
-		return "dropped its records for a skip", nil
+	case w.builds > 0 && w.local == w.start && !h.lastTiered:
+		return "", errors.New("it has downloaded, although its leader has every record")
 	case w.harm == "":
 		return "", nil
 	case alone.harm != "":

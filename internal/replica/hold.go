@@ -11,7 +11,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
@@ -118,7 +117,6 @@ func (c *check) showsUploads() bool { return !c.log.entirelyLocal() || c.log.pen
 // settleUntiered exempts the topics without remote storage, and returns the other checks. A new leader does not know
 // at once what is uploaded, so only the config tells.
 func (r *round) settleUntiered(ctx context.Context, checks []*check) []*check {
-	const enable = "remote.storage.enable"
 	var topics []string
 	for _, c := range checks {
 		if !c.showsUploads() {
@@ -127,15 +125,15 @@ func (r *round) settleUntiered(ctx context.Context, checks []*check) []*check {
 	}
 	slices.Sort(topics)
 	topics = slices.Compact(topics)
-	configs, _ := lookup.TopicConfigs(ctx, r.leader, topics, enable) // each topic has its error
+	configs, _ := lookup.TopicConfigs(ctx, r.leader, topics, remoteStorageConfig) // each topic has its error
 	topics = slices.DeleteFunc(topics, func(t string) bool { return !denied(configs[t].Err) })
-	own, _ := lookup.TopicConfigs(ctx, ownBroker{r.Follower, -1}, topics, enable)
+	own, _ := lookup.TopicConfigs(ctx, ownBroker{r.Follower, -1}, topics, remoteStorageConfig)
 	for topic, config := range own {
 		configs[topic] = config
 	}
 	return slices.DeleteFunc(checks, func(c *check) bool {
 		config, ok := configs[c.p.topic]
-		untiered := ok && config.Err == nil && config.Values[enable] != "true"
+		untiered := ok && config.Err == nil && config.Values[remoteStorageConfig] != "true"
 		if untiered {
 			r.exempt(c, math.MaxInt64)
 		}
@@ -245,7 +243,11 @@ func (r *round) letThrough(c *check, why Reason) {
 
 // rewind has the follower empty its log, and start at offset 0.
 func (r *round) rewind(c *check) {
-	r.fail(c, edit{kerr.OffsetOutOfRange.Code, -1})
+	if r.edits.rewound == nil {
+		r.edits.rewound = map[key]bool{}
+	}
+	r.edits.rewound[key{string(c.row.topic), c.index()}] = true
+	r.hide(c.row, c.p)
 	if r.rewinds == nil {
 		r.rewinds = map[partitionAt]bool{}
 	}

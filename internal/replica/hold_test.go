@@ -99,9 +99,11 @@ func TestReplicaThatFollowsIsRewoundForEver(t *testing.T) {
 
 // What tiergate has moved needs no lookup at a broker that is still starting.
 func TestFailedMoveIsRewoundAtAFencedBroker(t *testing.T) {
-	w := newWorld(localLeader(), requested, &always{Move})
+	w := newWorld(usualLeader(), requested, &always{Move})
 	w.fenced, w.noStorage = true, true
 	w.step()
+	w.elect()
+	w.noStorage = false
 	if w.mover.(*always).choice = Copy; w.run(20) < 0 || w.harm != "" {
 		t.Errorf("harm %q: %q", w.harm, w.story())
 	}
@@ -135,11 +137,6 @@ func TestMoverHearsWhyItGetsNoCandidate(t *testing.T) {
 	w.denies = allLookups
 	if w.run(20) < 0 || !slices.Equal(w.story(), []string{"denied -1"}) || w.events[0].Topic != "t" {
 		t.Errorf("no permission: %+v", w.events)
-	}
-	w = newWorld(localLeader(), requested, &always{Move})
-	w.old = true
-	if w.run(10) < 0 || !slices.Equal(w.story(), []string{"old_follower 0"}) {
-		t.Errorf("an old metadata.version: %q", w.story())
 	}
 }
 
@@ -207,8 +204,8 @@ func TestTwoTiergates(t *testing.T) {
 			if end > 0 {
 				w.holds(end)
 			}
-			moved := end < 400 && near.mover != nil && near.mover.(*always).choice == Move
-			if w.run(20) < 0 || w.harm != "" || skipped(w) != (moved || end == 0 && near.mover == nil) || !moved && w.dropped > 0 {
+			moved := end < 100 && near.mover != nil && near.mover.(*always).choice == Move
+			if w.run(20) < 0 || w.harm != "" || skipped(w) != (moved || end == 0 && near.mover == nil) || w.dropped > 0 {
 				t.Errorf("%+v, from %d: starts at %d, %d dropped, harm %q: %q, %q", near, end, w.base, w.dropped, w.harm, w.story(), far.story())
 			}
 			if moved && len(far.events) > 0 {

@@ -34,6 +34,8 @@ type leader struct {
 	highest    int16
 	// oldFormat: its records have no epochs.
 	oldFormat, copyDisabled bool
+	// keepsAll: the topic has the default local retention.
+	keepsAll bool
 	// untiered: the topic has no remote storage. denies are the requests for which the brokers lack the permission.
 	untiered bool
 	denies   []kmsg.Key
@@ -101,10 +103,7 @@ func (l *leader) Request(_ context.Context, request kmsg.Request) (kmsg.Response
 			resp.Brokers = []kmsg.MetadataResponseBroker{{NodeID: third}}
 		}
 	case *kmsg.DescribeConfigsResponse:
-		resp.Resources = []kmsg.DescribeConfigsResponseResource{{ResourceName: "t", Configs: []kmsg.DescribeConfigsResponseResourceConfig{
-			{Name: "remote.log.copy.disable", Value: new(fmt.Sprint(l.copyDisabled))},
-			{Name: "remote.storage.enable", Value: new(fmt.Sprint(!l.untiered))},
-		}}}
+		resp.Resources = l.configs()
 	case *kmsg.OffsetForLeaderEpochResponse:
 		resp.Topics = []kmsg.OffsetForLeaderEpochResponseTopic{{
 			Topic:      request.(*kmsg.OffsetForLeaderEpochRequest).Topics[0].Topic,
@@ -153,8 +152,16 @@ func (c ownClient) Request(_ context.Context, _ int32, request kmsg.Request) (km
 			Partitions: []kmsg.ListPartitionReassignmentsResponseTopicPartition{{RemovingReplicas: c.removing}},
 		}}}, nil
 	}
-	return &kmsg.DescribeConfigsResponse{Resources: []kmsg.DescribeConfigsResponseResource{{
-		ResourceName: "t",
-		Configs:      []kmsg.DescribeConfigsResponseResourceConfig{{Name: "remote.log.copy.disable", Value: new(fmt.Sprint(c.copyDisabled))}},
-	}}}, nil
+	return &kmsg.DescribeConfigsResponse{Resources: c.configs()}, nil
+}
+
+func (l *leader) configs() []kmsg.DescribeConfigsResponseResource {
+	return []kmsg.DescribeConfigsResponseResource{{ResourceName: "t", Configs: []kmsg.DescribeConfigsResponseResourceConfig{
+		{Name: "remote.log.copy.disable", Value: new(fmt.Sprint(l.copyDisabled))},
+		{Name: "remote.storage.enable", Value: new(fmt.Sprint(!l.untiered))},
+		{Name: "retention.ms", Value: new("604800000")},
+		{Name: "local.retention.ms", Value: new(map[bool]string{false: "3600000", true: "-2"}[l.keepsAll])},
+		{Name: "retention.bytes", Value: new("-1")},
+		{Name: "local.retention.bytes", Value: new("-2")},
+	}}}
 }

@@ -70,9 +70,6 @@ func (f *Follower) hear(p *partition, timestamp int64) {
 	}
 	if p != nil && p.reason != 0 {
 		f.post(p, p.reason) // it still tries to build
-		if p.move == returning {
-			p.move.becomeUnmoved() // it reads its log end for this request
-		}
 	}
 }
 
@@ -102,7 +99,7 @@ func (f *Follower) serves(l *ListOffsets, p *partition, timestamp int64) bool {
 	case p != nil && p.rewinds > 0 && (pending || p.rewinds > 1):
 		return true // the leader's own offset may be why it loses its epochs
 	}
-	return pending && l.req.Version > codec.ListOffsetsLocal && l.req.Version < codec.ListOffsetsPendingUpload
+	return pending && l.req.Version > codec.ListOffsetsLocal
 }
 
 // Serve returns the response. It is nil if the leader turns out to be too old: call Take again.
@@ -198,6 +195,6 @@ func (f *Follower) begin(
 	}
 	if got.ErrorCode == 0 {
 		f.pace.begin(p, f.opts.Now())
-		f.opts.Board.keep(f.statusKey(p), p.topicID, f.opts.Now())
+		f.opts.Board.keep(f.statusKey(p), f.opts.Now())
 	}
 }

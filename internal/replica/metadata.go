@@ -44,25 +44,33 @@ func describeMetadataTopic(ctx context.Context, leader kmsg.Requestor, brokers B
 	}
 }
 
-// atRisk reports whether the loss of one disk has destroyed, or would destroy, the metadata of a partition's remote segments.
+// byMetadata has the conditions on the metadata of a partition's remote segments. It returns Undecided if they hold.
 // The disk of the replica that is being built does not count as a copy, since it may have just been replaced.
-func (m *metadataTopic) atRisk(topicID [16]byte, partition, replica int32) bool {
-	if len(m.partitions) == 0 {
-		return false
+func (q Question) byMetadata(m *metadataTopic, topicID [16]byte) Outcome {
+	switch {
+	case m.denied:
+		return MetadataDenied
+	case len(m.partitions) == 0 && q.TrustMetadataManager:
+		return Undecided
+	case len(m.partitions) == 0:
+		return OtherMetadataManager
 	}
-	p := m.partitions[tiered.MetadataPartition(topicID, partition, len(m.partitions))]
-	inSyncElsewhere := slices.ContainsFunc(p.ISR, func(id int32) bool { return id != replica })
-	return len(p.Replicas) < 2 || p.Leader < 0 || !inSyncElsewhere
+	p := m.partitions[tiered.MetadataPartition(topicID, q.Partition, len(m.partitions))]
+	inSyncElsewhere := slices.ContainsFunc(p.ISR, func(id int32) bool { return id != q.Replica })
+	if len(p.Replicas) < 2 || p.Leader < 0 || !inSyncElsewhere {
+		return MetadataAtRisk
+	}
+	return Undecided
 }
 
-// metadataAtRisk is atRisk with one lookup for all partitions of the topic.
-func (q Question) metadataAtRisk(ctx context.Context, t *topic) (bool, error) {
+// checkMetadata is byMetadata with one lookup for all partitions of the topic.
+func (q Question) checkMetadata(ctx context.Context, t *topic) (Outcome, error) {
 	if t.metadata == nil {
 		metadata, err := describeMetadataTopic(ctx, q.Leader, q.Brokers)
 		if err != nil {
-			return false, err
+			return Failed, err
 		}
 		t.metadata = metadata
 	}
-	return t.metadata.atRisk(t.id, q.Partition, q.Replica), nil
+	return q.byMetadata(t.metadata, t.id), nil
 }

@@ -30,7 +30,7 @@ func TestMetadataMustSurvive(t *testing.T) {
 		"in sync only on that broker":   {metadataOn(self, both, []int32{self}), MetadataAtRisk},
 		"a single replica, elsewhere":   {metadataOn(1, []int32{1}, []int32{1}), MetadataAtRisk},
 		"no leader":                     {metadataOn(-1, both, []int32{1}), MetadataAtRisk},
-		"another metadata manager":      {kmsg.MetadataResponseTopic{ErrorCode: kerr.UnknownTopicOrPartition.Code}, Skipped},
+		"another metadata manager":      {kmsg.MetadataResponseTopic{ErrorCode: kerr.UnknownTopicOrPartition.Code}, OtherMetadataManager},
 		"the topic cannot be described": {kmsg.MetadataResponseTopic{ErrorCode: kerr.LeaderNotAvailable.Code}, Failed},
 	} {
 		l := usualLeader()
@@ -53,7 +53,7 @@ func (c leaderAsClient) Request(ctx context.Context, _ int32, req kmsg.Request) 
 	return c.leader.Request(ctx, req)
 }
 
-// If the follower may not describe the metadata topic, tiergate's own client does. If neither may, the decision says so.
+// If the follower may not describe the metadata topic, tiergate's own client does. If neither may, nothing skips.
 func TestDeniedMetadata(t *testing.T) {
 	denying, telling := usualLeader(), usualLeader()
 	denying.metadata = kmsg.MetadataResponseTopic{ErrorCode: kerr.TopicAuthorizationFailed.Code}
@@ -63,8 +63,23 @@ func TestDeniedMetadata(t *testing.T) {
 		t.Errorf("with the own client: %+v", d)
 	}
 	q.Brokers = leaderAsClient{denying}
-	if d := Decide(t.Context(), q); d.Outcome != Skipped || !d.MetadataDenied {
+	if d := Decide(t.Context(), q); d.Outcome != MetadataDenied {
 		t.Errorf("if both are denied: %+v", d)
+	}
+}
+
+// The operator's word counts only for a cluster that is known to have no metadata topic.
+func TestTrustedMetadataManager(t *testing.T) {
+	for want, topic := range map[Outcome]kmsg.MetadataResponseTopic{
+		Skipped:        {ErrorCode: kerr.UnknownTopicOrPartition.Code},
+		MetadataDenied: {ErrorCode: kerr.TopicAuthorizationFailed.Code},
+		MetadataAtRisk: metadataOn(1, []int32{1}, []int32{1}),
+	} {
+		w := newWorld(usualLeader(), everyone, nil)
+		w.metadata, w.follower.TrustMetadataManager = topic, true
+		if w.listOffset(codec.EarliestLocalTimestamp); w.events[0].Decision.Outcome != want {
+			t.Errorf("got %q, want %v", w.story(), want)
+		}
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Mover chooses the replicas that are sent to X although their leader would let them copy.
+// Mover chooses the replicas whose download starts at X instead of L. It cannot cause a download.
 type Mover interface {
 	// Choose returns a choice for each candidate. The follower's Fetch waits meanwhile. It gets a partition at first
 	// sight, at each retry of a move or of Wait, and every few seconds while that is copied. It may choose any
@@ -32,13 +32,16 @@ type Candidate struct {
 	LogStart, LocalStart, Pending, LeaderEnd int64
 }
 
+// Downloads reports whether the leader sends the replica to remote storage. Otherwise it copies, whatever the choice.
+func (c Candidate) Downloads() bool { return max(c.End, c.LogStart) < c.LocalStart }
+
 // Choice is what becomes of a Candidate.
 type Choice uint8
 
 const (
 	// Copy leaves the replica to Kafka. It takes a move back that is under way.
 	Copy Choice = iota
-	// Move sends the replica to X if Decide allows it.
+	// Move lets the replica start at X if Decide allows it.
 	Move
 	// Wait hides the replica from the leader. The follower tries again after its backoff.
 	Wait
@@ -50,16 +53,14 @@ const (
 	lookAfterRefusal = 15 * time.Second
 	// moveBudget is the time of a Fetch after which the rule is applied to no further replica. The others wait.
 	moveBudget = time.Second
-	// maxEmptied is how many replicas one Fetch rewinds for a move. If storage fails just then, they must wait for it.
-	maxEmptied = 8
 )
 
 // due reports whether the Mover is to see a replica.
 func (f *Follower) due(p *partition, now time.Time) bool {
-	return f.opts.Mover != nil && (p.move.forward() || !now.Before(p.nextLook))
+	return f.opts.Mover != nil && (p.move == moving || !now.Before(p.nextLook))
 }
 
-// move sends the replicas to X that the Mover chooses, and lets the others proceed.
+// move decides for the replicas that the Mover chooses, and lets the leader see all that do not wait.
 func (r *round) move(ctx context.Context, checks []*check) {
 	checks = slices.DeleteFunc(checks, r.settleUnseen)
 	if len(checks) == 0 {
@@ -75,55 +76,34 @@ func (r *round) move(ctx context.Context, checks []*check) {
 		}
 	}
 	choices := r.opts.Mover.Choose(ctx, candidates)
-	room, emptied, tried := r.pace.room(r.opts.Now()), 0, 0
+	room, tried := r.pace.room(r.opts.Now()), 0
 	for i, c := range checks {
 		late := tried > 0 && r.opts.Now().Sub(r.now) >= moveBudget
 		switch {
-		case i >= len(choices), choices[i] == Copy, c.offset() >= c.log.pending():
+		case i >= len(choices), choices[i] == Copy, !candidates[i].Downloads(), c.offset() >= c.log.pending():
 			r.copy(c)
-		case r.head.version < fetchMoved:
-			r.refuse(c, OldFollower)
-		case r.now.Before(r.pace.pauseEnd):
-			r.refuse(c, SlowStorage)
-		case c.p.emptied && !c.p.move.forward() && c.servedByLeader():
-			r.refuse(c, NotBuilt) // else it might never finish its copy
-		case choices[i] == Wait, room == 0, late, c.servedByLeader() && emptied >= maxEmptied:
+		case choices[i] == Wait, room == 0, late:
 			r.hide(c.row, c.p)
 			c.p.move.becomeWaiting()
-			if c.p.move.forward() {
+			if c.p.move == moving {
 				r.post(c.p, Moving)
 			}
 		case !r.allows(ctx, c):
 			tried++
 			r.copy(c)
-		case c.servedByLeader():
-			room = room - 1
-			emptied = emptied + 1
-			tried = tried + 1
-			c.p.emptied = true
-			c.p.move.becomeEmptying()
-			r.rewind(c)
-			r.post(c.p, Moving)
 		default:
 			room, tried = room-1, tried+1
 			c.p.move.becomeMoving()
-			r.fail(c, edit{kerr.OffsetMovedToTieredStorage.Code, c.log.start.offset})
 			r.post(c.p, Moving)
 		}
 	}
-}
-
-// servedByLeader reports whether the leader would send records for the replica's offset, but not for 0. If tiergate
-// dies during the build, these would fail the partition. At 0 the leader's own error heals it.
-func (c *check) servedByLeader() bool {
-	return c.p.move != moving && c.log.local.offset > 0 && c.offset() >= c.log.local.offset
 }
 
 // settleUnseen lets a replica proceed that the Mover does not get to see, and reports whether it is one.
 func (r *round) settleUnseen(c *check) (settled bool) {
 	p := c.p
 	switch {
-	case p.move == returning, !r.due(p, r.now): // where a returning one is must be known first
+	case !r.due(p, r.now):
 		r.proceed(c)
 	case kerr.IsRetriable(c.err):
 		// After an election the leader soon knows its epoch, and the replica should not copy until the next look.
@@ -153,17 +133,10 @@ func (r *round) copy(c *check) {
 	r.proceed(c)
 }
 
-// refuse is copy for a replica that the Mover wants, with the reason.
-func (r *round) refuse(c *check, why Outcome) {
-	c.p.nextLook = r.now.Add(lookAfterRefusal)
-	r.report(c.p, Event{Decision: Decision{Outcome: why, Start: c.log.local.offset, Local: c.log.local.offset}})
-	r.copy(c)
-}
-
 // allows reports whether a replica may be moved now. If so, its partition has the decision.
 func (r *round) allows(ctx context.Context, c *check) bool {
 	p, now := c.p, r.opts.Now()
-	switch current := p.move.forward() && p.skips(); {
+	switch current := p.move == moving && p.skips(); {
 	case current && now.Before(p.until):
 		return true
 	case current && p.state == offered: // else it has only waited for its turn
@@ -171,7 +144,7 @@ func (r *round) allows(ctx context.Context, c *check) bool {
 		r.report(p, Event{Decision: Decision{Outcome: NotBuilt, Start: c.log.local.offset, Local: c.log.local.offset}})
 		return false
 	}
-	r.decide(ctx, r.leader, p, c.topic, c.log)
+	r.decide(ctx, r.question(r.leader, p), p, c.topic, c.log)
 	if !p.skips() {
 		p.nextLook = now.Add(lookAfterRefusal)
 	}

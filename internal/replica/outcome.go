@@ -46,15 +46,19 @@ const (
 	// MetadataAtRisk: the partition of __remote_log_metadata that describes the remote segments has a single
 	// replica, no leader, or no in-sync replica on another broker.
 	MetadataAtRisk
-	// SlowStorage: the follower's builds hold up its other partitions for too long. Only a Mover gets this outcome and the next.
-	SlowStorage
-	// OldFollower: the cluster's metadata.version is below 3.5, so the follower cannot request a start.
-	OldFollower
+	// FullLocalRetention: the topic's local retention equals its retention.
+	FullLocalRetention
+	// ConfigDenied: no client may read the topic's config.
+	ConfigDenied
+	// MetadataDenied: no client may describe __remote_log_metadata.
+	MetadataDenied
+	// OtherMetadataManager: the metadata is not in __remote_log_metadata, and the operator has not vouched for it.
+	OtherMetadataManager
 )
 
-// Outcomes yields the outcomes that a Follower without a Mover reports.
+// Outcomes yields the outcomes that a Follower reports.
 func Outcomes(yield func(Outcome) bool) {
-	for o := Skipped; o < SlowStorage; o++ {
+	for o := Skipped; o <= OtherMetadataManager; o++ {
 		if !yield(o) {
 			return
 		}
@@ -64,23 +68,25 @@ func Outcomes(yield func(Outcome) bool) {
 // String returns the name that logs and metrics use.
 func (o Outcome) String() string {
 	return [...]string{
-		Undecided:          "undecided",
-		Skipped:            "skipped",
-		NothingToSkip:      "nothing_to_skip",
-		AbortedTransaction: "aborted_transaction",
-		EpochBoundary:      "epoch_boundary",
-		SegmentOverlap:     "segment_overlap",
-		Denied:             "denied",
-		Failed:             "failed",
-		Timeout:            "timeout",
-		BrokerError:        "broker_error",
-		CopyDisabled:       "copy_disabled",
-		LaggingReplica:     "lagging_replica",
-		NoSafeStart:        "no_safe_start",
-		NotBuilt:           "not_built",
-		MetadataAtRisk:     "metadata_at_risk",
-		SlowStorage:        "slow_storage",
-		OldFollower:        "old_follower",
+		Undecided:            "undecided",
+		Skipped:              "skipped",
+		NothingToSkip:        "nothing_to_skip",
+		AbortedTransaction:   "aborted_transaction",
+		EpochBoundary:        "epoch_boundary",
+		SegmentOverlap:       "segment_overlap",
+		Denied:               "denied",
+		Failed:               "failed",
+		Timeout:              "timeout",
+		BrokerError:          "broker_error",
+		CopyDisabled:         "copy_disabled",
+		LaggingReplica:       "lagging_replica",
+		NoSafeStart:          "no_safe_start",
+		NotBuilt:             "not_built",
+		MetadataAtRisk:       "metadata_at_risk",
+		FullLocalRetention:   "full_local_retention",
+		ConfigDenied:         "config_denied",
+		MetadataDenied:       "metadata_denied",
+		OtherMetadataManager: "other_metadata_manager",
 	}[o]
 }
 
@@ -91,10 +97,6 @@ type Decision struct {
 	Start, Local int64
 	// ErrorCode is that of the lookup that failed; 0 if none had one.
 	ErrorCode int16
-	// ConfigDenied: it skips although the topic's config may not be read, so copying may be disabled.
-	ConfigDenied bool
-	// MetadataDenied: it skips although __remote_log_metadata may not be described, so that topic may be at risk.
-	MetadataDenied bool
 }
 
 // failure returns the decision after a lookup that failed.
@@ -126,7 +128,7 @@ const (
 	UncheckedStart
 	// Unknown: it may lack its epochs, and the lookups fail.
 	Unknown
-	// Moving: it was sent to X, and its Fetch does not show yet where it is.
+	// Moving: a Mover has chosen X for it, and its Fetch does not show yet that it is built.
 	Moving
 	// HasRecords: it has no leader epochs, but a rewind would drop records.
 	HasRecords

@@ -17,13 +17,9 @@ const (
 	// maxMoves bounds the replicas that one Fetch moves, however fast they are built.
 	maxMoves = 64
 
-	// A build is slow if it takes longer than slowBuild. After two of these in a row, or one of more than
-	// silentBuild, a Mover moves nothing for pausePerSlow times as long, and at least for minSlowPause.
-	slowBuild    = 2 * time.Second
-	silentBuild  = 5 * time.Second
-	pausePerSlow = 10
-	minSlowPause = time.Minute
-	// After a slow build that fails, those that the leader demands wait restPerFailure times as long, up to maxRest.
+	// slowBuild is the time above which a build is slow.
+	slowBuild = 2 * time.Second
+	// After a slow build that fails, the next ones wait restPerFailure times as long, up to maxRest.
 	restPerFailure = 3
 	maxRest        = 5 * time.Minute
 	// turnTTL is how long a replica keeps its place in the queue without a retry.
@@ -38,11 +34,10 @@ type pace struct {
 	// building is the replica that has been under way since began, or nil.
 	building *partition
 	began    time.Time
-	// took is the duration of the last build, or 0 before the first. slow counts the slow ones in a row.
+	// took is the duration of the last build, or 0 before the first.
 	took time.Duration
-	slow int
-	// No build begins before restEnd, and no move before pauseEnd.
-	restEnd, pauseEnd time.Time
+	// No build begins before restEnd.
+	restEnd time.Time
 	// fewest is the lowest number of failures of a replica that was put off, last at the time queued.
 	fewest int
 	queued time.Time
@@ -75,9 +70,6 @@ func (p *pace) room(now time.Time) int {
 	return int(min(max(1, burst/p.took), maxMoves))
 }
 
-// noTurn reports whether a replica that waits could neither be moved now, nor be told that it will not be.
-func (p *pace) noTurn(now time.Time) bool { return now.Before(p.restEnd) && !now.Before(p.pauseEnd) }
-
 // begin takes the response that lets a build go on.
 func (p *pace) begin(r *partition, now time.Time) {
 	p.building = r
@@ -98,7 +90,7 @@ func (p *pace) fail(now time.Time) {
 		return
 	}
 	p.end(now)
-	if p.slow > 0 {
+	if p.took > slowBuild {
 		r.failures++
 		p.restEnd = now.Add(min(restPerFailure*p.took, maxRest))
 	}
@@ -106,13 +98,6 @@ func (p *pace) fail(now time.Time) {
 
 func (p *pace) end(now time.Time) {
 	p.building, p.took = nil, max(now.Sub(p.began), time.Millisecond)
-	p.slow++
-	if p.took <= slowBuild {
-		p.slow = 0
-	}
-	if p.slow > 1 || p.took > silentBuild {
-		p.pauseEnd = now.Add(max(pausePerSlow*p.took, minSlowPause))
-	}
 }
 
 // fetch takes a Fetch, which ends a burst. The rest lets the other partitions catch up.

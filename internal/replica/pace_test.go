@@ -4,7 +4,6 @@
 package replica
 
 import (
-	"slices"
 	"testing"
 	"time"
 
@@ -60,8 +59,8 @@ func TestSlowStorageHoldsNothingUp(t *testing.T) {
 	}{
 		"Kafka alone":      {off, nil, usualLeader, true, time.Minute, time.Hour},
 		"always":           {everyone, nil, usualLeader, true, 0, 2 * time.Second},
-		"moved":            {requested, &always{Move}, localLeader, true, 0, 2 * time.Second},
-		"without sessions": {requested, &always{Move}, localLeader, false, 0, 2 * time.Second},
+		"moved":            {requested, &always{Move}, usualLeader, true, 0, 2 * time.Second},
+		"without sessions": {requested, &always{Move}, usualLeader, false, 0, 2 * time.Second},
 		"not chosen":       {requested, &always{Copy}, usualLeader, true, 0, 2 * time.Second},
 	} {
 		f, bystander := crowd(c.mode, c.mover, 100, c.of)
@@ -87,7 +86,7 @@ func TestFetcherRestsBetweenBursts(t *testing.T) {
 }
 
 func TestFastStorageIsHardlyPaced(t *testing.T) {
-	f, _ := crowd(requested, &always{Move}, 100, localLeader)
+	f, _ := crowd(requested, &always{Move}, 100, usualLeader)
 	f.download = 5 * time.Millisecond
 	if f.fetch(); f.count(skipped) != 1 {
 		t.Errorf("the first Fetch moves %d, want 1", f.count(skipped))
@@ -95,19 +94,6 @@ func TestFastStorageIsHardlyPaced(t *testing.T) {
 	f.fetch()
 	if f.step(); f.count(skipped) != 1+maxMoves {
 		t.Errorf("two bursts move %d, want %d", f.count(skipped), 1+maxMoves)
-	}
-}
-
-func TestSilentStorageCostsOneTimeout(t *testing.T) {
-	f, bystander := crowd(requested, &always{Move}, 8, localLeader)
-	f.download, f.timeout = 10*time.Millisecond, 10*time.Second
-	f.runFor(time.Minute, func() bool { return f.count(skipped) == 1 })
-	f.noStorage = true
-	if !f.runFor(time.Minute, f.allInSync) || f.timeouts != 1 || bystander.longestWait > 11*time.Second || !slices.Contains(f.story(), "slow_storage 0") {
-		t.Errorf("all in sync: %t, after %d timeouts and a wait of %v: %q", f.allInSync(), f.timeouts, bystander.longestWait, f.story())
-	}
-	if n := f.count(func(w *world) bool { return w.harm != "" }); n > 0 || len(f.board.List(f.now)) > 0 {
-		t.Errorf("%d replicas are harmed; board %v", n, f.board.List(f.now))
 	}
 }
 
@@ -148,19 +134,9 @@ func TestOneSilentSegmentTakesNotEveryTurn(t *testing.T) {
 	}
 }
 
-func TestBuildsThatStaySlowEndTheMoves(t *testing.T) {
-	for download, want := range map[time.Duration]int{slowBuild: 8, 3 * time.Second: 2, 6 * time.Second: 1} {
-		f, _ := crowd(requested, &always{Move}, 8, localLeader)
-		f.download = download
-		if !f.runFor(time.Minute, f.allInSync) || f.count(skipped) != want {
-			t.Errorf("%v: %d have skipped, want %d; all in sync: %t", download, f.count(skipped), want, f.allInSync())
-		}
-	}
-}
-
 // A fetcher without a session sleeps when its only partition has failed. That is not the time of a download.
 func TestBackoffIsNotTakenForSlowStorage(t *testing.T) {
-	w := newWorld(localLeader(), requested, &always{Move})
+	w := newWorld(usualLeader(), requested, &always{Move})
 	w.backoff, w.blind = 6*time.Second, true
 	w.fetch()
 	if w.blind = false; !w.runFor(time.Minute, w.inSync) || !skipped(w) {
@@ -171,7 +147,7 @@ func TestBackoffIsNotTakenForSlowStorage(t *testing.T) {
 func TestLeavingEndsAllMovesSoon(t *testing.T) {
 	for _, noStorage := range []bool{false, true} {
 		mover := &always{Move}
-		f, _ := crowd(requested, mover, 65, localLeader)
+		f, _ := crowd(requested, mover, 65, usualLeader)
 		f.download, f.timeout = 800*time.Millisecond, 800*time.Millisecond
 		f.runFor(time.Minute, func() bool { return f.count(skipped) >= 3 })
 		f.noStorage = noStorage
@@ -180,7 +156,7 @@ func TestLeavingEndsAllMovesSoon(t *testing.T) {
 		if !f.runFor(5*time.Second, func() bool { return len(f.board.List(f.now)) == 0 }) {
 			t.Errorf("still on the board: %v", f.board.List(f.now))
 		}
-		f.gates = nil
+		f.gates, f.noStorage = nil, false
 		f.connect()
 		if !f.runFor(time.Minute, f.allInSync) || f.count(func(w *world) bool { return w.harm != "" }) > 0 {
 			t.Errorf("%d are in sync without tiergate", f.count((*world).inSync))
@@ -190,57 +166,44 @@ func TestLeavingEndsAllMovesSoon(t *testing.T) {
 
 // The Board is all that tells of a replica whose fetcher waits for the plug-in.
 func TestMovingOutlastsALongDownload(t *testing.T) {
-	w := newWorld(localLeader(), requested, &always{Move})
+	w := newWorld(usualLeader(), requested, &always{Move})
 	w.noStorage, w.timeout = true, 3*statusTTL
 	if w.step(); len(w.board.List(w.now)) != 1 || len(w.board.List(w.now.Add(maxDownload))) != 0 {
 		t.Error("it is not on the board after the download, or for ever")
 	}
 }
 
-// tiergate freezes during the download, and the kernel takes it out of the path.
+// tiergate freezes during the download, and the kernel takes it out of the path. Kafka then builds the replica at L.
 func TestBuildThatIsCutOff(t *testing.T) {
-	for _, c := range []struct {
-		start, local int64
-		stops        bool
-	}{{0, 100, false}, {100, 100, false}, {100, 200, false}, {0, 0, true}} {
+	for _, c := range []struct{ start, local int64 }{{0, 100}, {100, 200}} {
 		w := newWorld(usualLeader(), requested, &always{Move})
 		w.start, w.local = c.start, c.local
-		w.holds(250).downloading = func() bool {
+		w.downloading = func() bool {
 			w.gates, w.downloading = nil, nil
 			return true
 		}
-		if w.run(30); w.stopped != c.stops || !c.stops && (w.harm != "" || !w.inSync()) {
-			t.Errorf("%+v: stopped: %t, harm %q", c, w.stopped, w.harm)
+		if w.run(30) < 0 || w.harm != "" || w.base != c.local {
+			t.Errorf("%+v: it starts at %d, harm %q", c, w.base, w.harm)
 		}
 	}
 }
 
-// Logs are emptied shortly before their build, since storage may fail in between.
-func TestFewLogsAreEmptiedAtOnce(t *testing.T) {
-	f, _ := crowd(requested, &always{Move}, 40, usualLeader)
-	for _, w := range f.replicas[2:] {
-		w.holds(250)
-	}
-	f.fetch()
-	f.fetch()
-	if f.step(); f.count(func(w *world) bool { return w.logEnd == 0 }) != maxEmptied {
-		t.Errorf("%d logs are empty, want %d", f.count(func(w *world) bool { return w.logEnd == 0 }), maxEmptied)
-	}
-	if !f.runFor(time.Minute, f.allInSync) || f.count(skipped) != 40 {
-		t.Errorf("%d have skipped", f.count(skipped))
-	}
-}
-
-func TestLogIsEmptiedInVainOnce(t *testing.T) {
-	w := newWorld(usualLeader(), requested, &always{Move})
-	w.remote, w.end = w.remote[:2], 2000
-	if w.holds(250).run(100) < 0 || w.dropped != 250 {
-		t.Errorf("%d records are dropped: %q", w.dropped, w.story())
+// Without a download of Kafka's own, a Mover changes nothing, also if remote storage is gone.
+func TestMoverCausesNoDownload(t *testing.T) {
+	for _, c := range []struct{ start, local, end int64 }{{0, 0, 0}, {0, 0, 250}, {100, 100, 0}, {0, 100, 100}, {0, 100, 250}} {
+		w := newWorld(usualLeader(), requested, &always{Move})
+		w.start, w.local, w.noStorage = c.start, c.local, true
+		if c.end > 0 {
+			w.holds(c.end)
+		}
+		if w.run(30) < 0 || w.builds > 0 || w.dropped > 0 || w.harm != "" {
+			t.Errorf("%+v: %d downloads, %d records dropped, harm %q", c, w.builds, w.dropped, w.harm)
+		}
 	}
 }
 
 func TestWithoutBackoff(t *testing.T) {
-	f, _ := crowd(requested, &always{Move}, 3, localLeader)
+	f, _ := crowd(requested, &always{Move}, 3, usualLeader)
 	if f.backoff = 0; !f.runFor(10*time.Second, f.allInSync) || f.count(skipped) != 3 {
 		t.Errorf("%d have skipped, and %d are in sync", f.count(skipped), f.count((*world).inSync))
 	}
@@ -255,7 +218,7 @@ func TestWithoutBackoff(t *testing.T) {
 
 func TestSessionStaysWithABackoff(t *testing.T) {
 	for _, backoff := range []time.Duration{time.Second, 5 * time.Second} {
-		f, _ := crowd(requested, &always{Move}, 10, localLeader)
+		f, _ := crowd(requested, &always{Move}, 10, usualLeader)
 		f.backoff, f.download = backoff, 600*time.Millisecond
 		if !f.runFor(2*time.Minute, f.allInSync) || f.fullCount != 1 {
 			t.Errorf("backoff %v: %d full Fetches, want 1", backoff, f.fullCount)

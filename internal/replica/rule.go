@@ -29,6 +29,10 @@ type Question struct {
 	Partition, Replica int32
 	// LeaderEpoch is the one that the replica knows, or -1.
 	LeaderEpoch int32
+	// Requested is set if the follower itself requests X (KIP-1023), which its owner has then chosen for every topic.
+	Requested bool
+	// TrustMetadataManager is the operator's word for the metadata of a cluster without __remote_log_metadata.
+	TrustMetadataManager bool
 }
 
 func (q Question) at() partitionAt { return partitionAt{q.Topic, q.Partition, q.LeaderEpoch} }
@@ -63,10 +67,7 @@ func (q Question) decideFor(ctx context.Context, t *topic, log leaderLog) Decisi
 	case err != nil:
 		return failure(log.local.offset, err)
 	case outcome == Skipped:
-		return Decision{
-			Outcome: Skipped, Start: log.pending(), Local: log.local.offset,
-			ConfigDenied: t.configDenied, MetadataDenied: t.metadata.denied,
-		}
+		return Decision{Outcome: Skipped, Start: log.pending(), Local: log.local.offset}
 	}
 	return Decision{Outcome: outcome, Start: log.local.offset, Local: log.local.offset}
 }
@@ -91,14 +92,13 @@ func (q Question) rule(ctx context.Context, t *topic, log leaderLog) (Outcome, e
 		return EpochBoundary, err
 	}
 
-	// Disabling the copy is the first step out of tiered storage. After the next one, a replica has only its local records.
-	if disabled, err := t.copyDisabled(ctx, q.Leader, q.Brokers); err != nil || disabled {
-		return CopyDisabled, err
+	if against, err := q.byConfig(t.lookUpConfig(ctx, q.Leader, q.Brokers)); against != Undecided {
+		return against, err
 	}
 
 	// The skipped records can be found only through the metadata topic, whereas a copy would not depend on it.
-	if atRisk, err := q.metadataAtRisk(ctx, t); err != nil || atRisk {
-		return MetadataAtRisk, err
+	if against, err := q.checkMetadata(ctx, t); against != Undecided {
+		return against, err
 	}
 
 	// If such a replica becomes leader, this one truncates below its first segment, and loses its epochs.

@@ -29,7 +29,7 @@ func fetched(change func(*kmsg.FetchResponseTopicPartition)) func(*leader) {
 	return changes(func(r *kmsg.FetchResponse) { change(&r.Topics[0].Partitions[0]) })
 }
 
-// Where the follower may not read the config, tiergate's own client does. Without either, the decision says so.
+// Where the follower may not read the config, tiergate's own client does. Without either, nothing skips.
 func TestDeniedConfig(t *testing.T) {
 	l := usualLeader()
 	l.copyDisabled = true
@@ -39,7 +39,7 @@ func TestDeniedConfig(t *testing.T) {
 		t.Errorf("with the own client: %+v", d)
 	}
 	q.Brokers = nil
-	if d := Decide(t.Context(), q); d.Outcome != Skipped || !d.ConfigDenied {
+	if d := Decide(t.Context(), q); d.Outcome != ConfigDenied || d.Start != l.local {
 		t.Errorf("without it: %+v", d)
 	}
 }
@@ -65,7 +65,10 @@ func TestRule(t *testing.T) {
 			changes(func(r *kmsg.OffsetForLeaderEpochResponse) { r.Topics[0].Partitions[0].LeaderEpoch = -1 })(l)
 		}, EpochBoundary},
 		"copying is disabled":             {func(l *leader) { l.copyDisabled = true }, CopyDisabled},
-		"only tiergate reads the config":  {changes(func(r *kmsg.DescribeConfigsResponse) { r.Resources[0].ErrorCode = 29 }), Skipped},
+		"the default local retention":     {func(l *leader) { l.keepsAll = true }, FullLocalRetention},
+		"remote storage is off":           {func(l *leader) { l.untiered = true }, NothingToSkip},
+		"a retention is not reported":     {changes(func(r *kmsg.DescribeConfigsResponse) { r.Resources[0].Configs = r.Resources[0].Configs[:3] }), Failed},
+		"only tiergate reads the config":  {func(l *leader) { l.denies = []kmsg.Key{kmsg.DescribeConfigs} }, Skipped},
 		"the config is not known":         {changes(func(r *kmsg.DescribeConfigsResponse) { r.Resources[0].ErrorCode = -1 }), Failed},
 		"another replica lags":            {lags(&span{0, 399}), LaggingReplica},
 		"another replica has reached X":   {lags(&span{0, 400}), Skipped},
@@ -103,6 +106,46 @@ func TestRule(t *testing.T) {
 		q := Question{Leader: l, Brokers: ownClient{l}, Topic: "t", Replica: self, LeaderEpoch: 1}
 		if d := Decide(t.Context(), q); d.Outcome != c.want && name != "a list beyond the front" {
 			t.Errorf("%s: Decide returns %+v, want %v", name, d, c.want)
+		}
+	}
+}
+
+func TestKeepsAllLocally(t *testing.T) {
+	// Each key has retention.ms, local.retention.ms, retention.bytes and local.retention.bytes.
+	for retentions, want := range map[[4]string]bool{
+		{"1000", "-2", "-1", "-2"}:      true,
+		{"-1", "-2", "-1", "-2"}:        true,
+		{"-1", "-1", "-1", "-1"}:        true,
+		{"1000", "1000", "500", "500"}:  true,
+		{"1000", "2000", "500", "-1"}:   true,
+		{"1000", "999", "-1", "-2"}:     false,
+		{"-1", "0", "-1", "-2"}:         false,
+		{"1000", "-2", "-1", "1048576"}: false,
+		{"1000", "1000", "500", "499"}:  false,
+	} {
+		got, err := KeepsAllLocally(map[string]string{
+			"retention.ms": retentions[0], "local.retention.ms": retentions[1], "retention.bytes": retentions[2], "local.retention.bytes": retentions[3],
+		})
+		if got != want || err != nil {
+			t.Errorf("%v: got %t, %v", retentions, got, err)
+		}
+	}
+}
+
+// A follower with KIP-1023 gets X whatever the local retention, at each version and in each mode. The rest of the rule applies.
+func TestFollowerThatRequestsX(t *testing.T) {
+	for _, version := range []int16{10, 11} {
+		for _, setup := range []struct {
+			mode  rewrite.ReplicaBootstrap
+			mover Mover
+		}{{requested, nil}, {everyone, nil}, {requested, &always{Move}}, {requested, &always{Copy}}} {
+			for want, aborted := range map[int64][]span{400: nil, 100: {{390, 410}}} {
+				w := newWorld(usualLeader(), setup.mode, setup.mover)
+				w.highest, w.keepsAll, w.lastTiered, w.aborted = version, true, true, aborted
+				if w.run(20) < 0 || w.base != want {
+					t.Errorf("version %d, %+v: it starts at %d, want %d: %q", version, setup, w.base, want, w.story())
+				}
+			}
 		}
 	}
 }

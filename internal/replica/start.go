@@ -34,7 +34,7 @@ func (f *Follower) follow(c *check) {
 	p.retried = true
 	// A build leaves epochs, and an offset that is at least the one that was given.
 	if built := c.hasEpochs() && c.offset() >= p.decision.Start; !built {
-		if !p.move.forward() && !p.move.stale() { // else the offset may be that of a log which is gone
+		if p.move != moving { // else the offset may be that of a log which is gone
 			p.becomeUnbuilt()
 		}
 		return
@@ -48,7 +48,6 @@ func (f *Follower) follow(c *check) {
 		f.report(p, Event{Kind: Built, Decision: p.decision})
 		p.becomeStarted()
 		p.move.becomeUnmoved()
-		p.emptied = false
 	case probing:
 		if p.able {
 			p.becomeStarted()
@@ -61,9 +60,15 @@ func (f *Follower) follow(c *check) {
 	}
 }
 
+func (f *Follower) question(leader *conn, p *partition) Question {
+	return Question{
+		Leader: leader, Brokers: f.opts.Brokers, Topic: p.topic, Partition: p.index, Replica: p.replica, LeaderEpoch: p.leaderEpoch,
+		TrustMetadataManager: f.TrustMetadataManager,
+	}
+}
+
 // decide applies the rule, and keeps the decision for the follower's retries.
-func (f *Follower) decide(ctx context.Context, leader *conn, p *partition, t *topic, log leaderLog) {
-	q := Question{Leader: leader, Brokers: f.opts.Brokers, Topic: p.topic, Partition: p.index, Replica: p.replica, LeaderEpoch: p.leaderEpoch}
+func (f *Follower) decide(ctx context.Context, q Question, p *partition, t *topic, log leaderLog) {
 	d := Decision{Outcome: SegmentOverlap, Start: log.local.offset, Local: log.local.offset}
 	switch {
 	case p.misses >= maxMisses:
@@ -85,7 +90,7 @@ func (f *Follower) serve(
 	before, local := p.decision, got.Offset
 	fresh := !f.keepsDecision(p, local)
 	if fresh {
-		f.decideAt(ctx, leader, p, at)
+		f.decideAt(ctx, leader, p, at, timestamp)
 	}
 	if p.skips() && p.decision.Start <= local {
 		p.becomeOvertaken()
@@ -134,7 +139,7 @@ func (f *Follower) keepsDecision(p *partition, local int64) bool {
 }
 
 // decideAt is decide with the lookups that it needs.
-func (f *Follower) decideAt(ctx context.Context, leader *conn, p *partition, at partitionAt) {
+func (f *Follower) decideAt(ctx context.Context, leader *conn, p *partition, at partitionAt, timestamp int64) {
 	t := f.topic(ctx, leader, at)
 	f.identify(p, t)
 	p.topic = at.topic
@@ -146,8 +151,10 @@ func (f *Follower) decideAt(ctx context.Context, leader *conn, p *partition, at 
 			log = logs[0]
 		}
 	}
-	if f.opts.Mover != nil {
+	q := f.question(leader, p)
+	q.Requested = timestamp == codec.EarliestPendingUploadTimestamp
+	if f.opts.Mover != nil && !q.Requested {
 		log.tiered.offset = -1 // only what it chooses skips
 	}
-	f.decide(ctx, leader, p, t, log)
+	f.decide(ctx, q, p, t, log)
 }

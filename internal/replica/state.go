@@ -126,34 +126,20 @@ func (s *start) becomeRewound() {
 // becomeStarted forgets everything: the replica has epochs, and copies from where it should.
 func (s *start) becomeStarted() { *s = start{} }
 
-// moveState says what a Mover has done to the replica's fetcher. A fetcher keeps its offset after a build that
-// fails, whatever became of its log. So while it is moving or returning, the leader must not send it records.
+// moveState says what a Mover has chosen for a replica that its leader sends to remote storage.
 //
-//	unmoved ──► (waiting) ──► (emptying) ──► moving ──► returning ──► unmoved
-//	                                            ╰── built, or rewound ──╯
+//	unmoved ──► (waiting) ──► moving ──► built, rewound or taken back ──► unmoved
 type moveState uint8
 
 const (
-	// unmoved: its fetch offset is the end of its log.
+	// unmoved: it starts where Kafka tells it.
 	unmoved moveState = iota
 	// waiting: it is hidden from the leader until its turn has come.
 	waiting
-	// emptying: it is rewound first, to an offset that the leader itself refuses.
-	emptying
-	// moving: it gets OFFSET_MOVED_TO_TIERED_STORAGE, and then X.
+	// moving: its request for the start gets X.
 	moving
-	// returning: it gets OFFSET_OUT_OF_RANGE, which makes it read the real end of its log.
-	returning
 )
 
-// forward reports whether the replica is on its way to X.
-func (m *moveState) forward() bool { return *m == emptying || *m == moving }
-
-// stale reports whether the replica's fetch offset may be that of a log which it has dropped.
-func (m *moveState) stale() bool { return *m == moving || *m == returning }
-
-func (m *moveState) becomeWaiting()   { *m = max(*m, waiting) }
-func (m *moveState) becomeEmptying()  { *m = emptying }
-func (m *moveState) becomeMoving()    { *m = moving }
-func (m *moveState) becomeReturning() { *m = returning }
-func (m *moveState) becomeUnmoved()   { *m = unmoved }
+func (m *moveState) becomeWaiting() { *m = max(*m, waiting) }
+func (m *moveState) becomeMoving()  { *m = moving }
+func (m *moveState) becomeUnmoved() { *m = unmoved }

@@ -13,8 +13,6 @@ import (
 	"tiergate/internal/lookup"
 )
 
-const copyDisableConfig = "remote.log.copy.disable"
-
 // topic is what a leader's metadata says of a topic. Its methods look more up once, for all partitions.
 type topic struct {
 	name       string
@@ -24,10 +22,9 @@ type topic struct {
 	brokers []int32
 	err     error
 
-	copyDisable  *bool
-	configDenied bool
-	removed      map[int32][]int32
-	metadata     *metadataTopic
+	config   *lookup.Config
+	removed  map[int32][]int32
+	metadata *metadataTopic
 }
 
 // describe returns the topics in the order of wanted, which has names or ids.
@@ -79,32 +76,6 @@ func (t *topic) partition(index, leaderEpoch int32) (kmsg.MetadataResponseTopicP
 		return p, kerr.UnknownLeaderEpoch
 	}
 	return p, nil
-}
-
-// copyDisabled returns remote.log.copy.disable. If neither the follower nor tiergate may read it, the result is
-// false and configDenied is set: the permissions that were enough for a skip stay enough.
-func (t *topic) copyDisabled(ctx context.Context, leader kmsg.Requestor, brokers Brokers) (bool, error) {
-	if t.copyDisable != nil {
-		return *t.copyDisable, nil
-	}
-	disabled, err := t.lookUpCopyDisable(ctx, leader)
-	if denied(err) && brokers != nil {
-		disabled, err = t.lookUpCopyDisable(ctx, node{brokers, -1})
-	}
-	t.configDenied = denied(err)
-	if t.configDenied {
-		disabled, err = false, nil
-	}
-	if err == nil {
-		t.copyDisable = &disabled
-	}
-	return disabled, err
-}
-
-func (t *topic) lookUpCopyDisable(ctx context.Context, broker kmsg.Requestor) (bool, error) {
-	configs, _ := lookup.TopicConfigs(ctx, broker, []string{t.name}, copyDisableConfig) // each topic has the error too
-	config := configs[t.name]
-	return config.Values[copyDisableConfig] == "true", config.Err
 }
 
 // removing returns the replicas of a partition that a reassignment is known to remove.

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
@@ -111,7 +110,7 @@ func (f *Follower) Fetch(ctx context.Context, send RoundTrip, frame []byte) (*Ed
 		return nil, nil
 	}
 	r.move(ctx, r.holdBack(ctx, checks))
-	if len(r.edits.errors) == 0 {
+	if len(r.edits.rewound) == 0 {
 		return nil, r.leader.muted
 	}
 	return &r.edits, r.leader.muted
@@ -134,6 +133,8 @@ func (r *round) unsettled(frame []byte) []*check {
 		case len(checks) < maxChecks:
 			checks = append(checks, &check{row: one})
 		case !one.hasEpochs() && one.offset() > 0, p != nil && p.underWay():
+			r.hide(one, p)
+		case r.opts.Mover != nil && p == nil && !one.hasEpochs(): // Once it is built, it can no longer skip.
 			r.hide(one, p)
 		}
 	})
@@ -165,9 +166,9 @@ func (r *round) settleAtOnce(c *check) (settled bool) {
 		return false
 	case !r.due(p, r.now):
 		r.proceed(c)
-	case p.move == waiting && (rests || r.pace.noTurn(r.now)):
+	case p.move == waiting && (rests || r.pace.room(r.now) == 0):
 		r.hide(c.row, p)
-	case p.move == unmoved && rests && !p.nextLook.IsZero(): // at first sight it may be on the Board
+	case p.move == unmoved && rests && !p.nextLook.IsZero(): // at first sight it may be about to be built
 		r.proceed(c)
 	default:
 		return false
@@ -178,14 +179,8 @@ func (r *round) settleAtOnce(c *check) (settled bool) {
 // proceed lets the leader see a Fetch that raises no doubt, unless the replica must first start anew.
 func (r *round) proceed(c *check) {
 	p := c.p
-	if !p.move.stale() {
-		p.move.becomeUnmoved()
-	}
+	p.move.becomeUnmoved()
 	switch {
-	case p.move.stale():
-		p.move.becomeReturning()
-		r.fail(c, edit{kerr.OffsetOutOfRange.Code, -1})
-		r.post(p, Moving)
 	case p.state == recovered, p.state == atLogStart && c.offset() == 0: // both logs are empty
 		p.becomeRewound()
 		r.rewind(c)
@@ -198,15 +193,6 @@ func (r *round) proceed(c *check) {
 func (r *round) hide(one row, p *partition) {
 	one.hide()
 	r.session.await(key{string(one.topic), one.index()}, p, r.now)
-}
-
-// fail hides a partition from the leader, and gives the follower an error for it.
-func (r *round) fail(c *check, e edit) {
-	if r.edits.errors == nil {
-		r.edits.errors = map[key]edit{}
-	}
-	r.edits.errors[key{string(c.row.topic), c.index()}] = e
-	r.hide(c.row, c.p)
 }
 
 // lookUp gives the checks their topics and the leader's offsets, with five requests for all of them.
@@ -223,21 +209,6 @@ func (r *round) lookUp(ctx context.Context, checks []*check) {
 	}
 	for _, c := range checks {
 		c.err = cmp.Or(c.err, err)
-	}
-	r.recallNames(checks)
-}
-
-// recallNames takes from the Board the names that the leader has not told. A replica that was moving on an earlier
-// connection must not get records, also while the lookups fail.
-func (r *round) recallNames(checks []*check) {
-	if r.opts.Mover == nil || !slices.ContainsFunc(checks, func(c *check) bool { return c.p.topic == "" }) {
-		return
-	}
-	names := r.opts.Board.names(r.opts.Listener)
-	for _, c := range checks {
-		if name := names[c.p.topicID]; name != "" {
-			r.identify(c.p, &topic{name: name, id: [16]byte([]byte(c.p.topicID))})
-		}
 	}
 }
 

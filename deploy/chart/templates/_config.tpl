@@ -87,7 +87,7 @@ name and a config.
 {{- $monitored := list }}
 {{- range $config.clusters | default (list $config) }}
   {{- if .listeners }}{{ $served = append $served (omit . "monitor") }}{{ end }}
-  {{- if hasKey . "monitor" }}{{ $monitored = append $monitored (omit . "listeners" "replica_bootstrap") }}{{ end }}
+  {{- if hasKey . "monitor" }}{{ $monitored = append $monitored (omit . "listeners" "replica_bootstrap" "trust_metadata_manager") }}{{ end }}
 {{- end }}
 {{- $proxy := dict "name" .Release.Name "config" $config }}
 {{- $workloads := dict "proxy" $proxy }}

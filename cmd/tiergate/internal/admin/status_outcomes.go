@@ -58,20 +58,24 @@ func pendingUploadTable(totals proxy.Totals) status.Table {
 
 // replicaMeanings explain the outcomes of tiergate_replica_bootstrap_partitions_total.
 var replicaMeanings = map[string]string{
-	"skipped":             "The replica copies only the records that are not uploaded yet.",
-	"nothing_to_skip":     "The leader knows of no uploaded record that is still local, or no record is pending.",
-	"aborted_transaction": "The replica would forget an aborted transaction, so it copies all local records.",
-	"epoch_boundary":      "The pending records begin with a new leader epoch, so the replica copies all local records.",
-	"segment_overlap":     "The replica twice started above the offset that was checked, so it copies all local records.",
-	"denied":              "The brokers' principal needs READ on the topic.",
-	"failed":              "A lookup failed or was throttled, so the replica copies all local records.",
-	"timeout":             "The leader was too slow, so the replica copies all local records.",
-	"broker_error":        "The leader refused the request itself; the replica repeats it.",
-	"copy_disabled":       "The topic has remote.log.copy.disable, so the replica copies all local records.",
-	"lagging_replica":     "Another replica ends below the pending records, or its end is unknown, so the replica copies all local records.",
-	"no_safe_start":       "An aborted transaction also spans the leader's local start. As leader, the replica can deliver aborted records, as with Kafka alone.",
-	"metadata_at_risk":    "__remote_log_metadata has a single replica, or none in sync on another broker, so the replica copies all local records.",
-	"not_built":           "The replica did not manage to start at the pending records in time, so it copies all local records.",
+	"skipped":                "The replica copies only the records that are not uploaded yet.",
+	"nothing_to_skip":        "The leader knows of no uploaded record that is still local, or no record is pending.",
+	"aborted_transaction":    "The replica would forget an aborted transaction, so it copies all local records.",
+	"epoch_boundary":         "The pending records begin with a new leader epoch, so the replica copies all local records.",
+	"segment_overlap":        "The replica twice started above the offset that was checked, so it copies all local records.",
+	"denied":                 "The brokers' principal needs READ on the topic.",
+	"failed":                 "A lookup failed or was throttled, so the replica copies all local records.",
+	"timeout":                "The leader was too slow, so the replica copies all local records.",
+	"broker_error":           "The leader refused the request itself; the replica repeats it.",
+	"copy_disabled":          "The topic has remote.log.copy.disable, so the replica copies all local records.",
+	"lagging_replica":        "Another replica ends below the pending records, or its end is unknown, so the replica copies all local records.",
+	"no_safe_start":          "An aborted transaction also spans the leader's local start. As leader, the replica can deliver aborted records, as with Kafka alone.",
+	"metadata_at_risk":       "__remote_log_metadata has a single replica, or none in sync on another broker, so the replica copies all local records.",
+	"full_local_retention":   "The topic's local retention equals its retention, so the replica copies all local records.",
+	"config_denied":          "The brokers' principal or tiergate needs DESCRIBE_CONFIGS on the topic.",
+	"metadata_denied":        "The brokers' principal or tiergate needs DESCRIBE on __remote_log_metadata.",
+	"other_metadata_manager": "The cluster has no __remote_log_metadata, and trust_metadata_manager is not set.",
+	"not_built":              "The replica did not manage to start at the pending records in time, so it copies all local records.",
 }
 
 // replicaTables returns the table of the decisions about replicas. There is no table before the first decision.

@@ -72,7 +72,7 @@ func replicasGet(mode rewrite.ReplicaBootstrap, c upstream.Capability) string {
 	case mode == rewrite.ReplicaBootstrapAlways:
 		return "all followers " + guarded
 	}
-	return "followers with KIP-1023 " + guarded + ", while metadata.version is below 4.2; for all followers set replica_bootstrap: always"
+	return "followers with KIP-1023 " + guarded + "; for all followers set replica_bootstrap: always"
 }
 
 // replicaLines says whether the replicas of a cluster pass through tiergate, and what they get.

@@ -40,6 +40,7 @@ type settings struct {
 func settingsOf(c *config.Config, of config.NamedCluster) settings {
 	of.Listeners = nil
 	of.ReplicaBootstrap = 0
+	of.TrustMetadataManager = false
 	of.AnyListOffsetsVersion = false
 	if t := of.Upstream.TLS; t != nil {
 		of.Upstream.TLS = new(*t)

@@ -48,7 +48,7 @@ func Endpoints(of config.NamedCluster, to Dialer, tls *certs.Store, fallbacks *F
 	for _, l := range of.Listeners {
 		rules := &rewrite.Rules{
 			PendingUpload: of.EarliestPendingUpload, AnyListOffsetsVersion: of.AnyListOffsetsVersion,
-			ReplicaBootstrap: of.ReplicaBootstrap, Uploads: uploads,
+			ReplicaBootstrap: of.ReplicaBootstrap, TrustMetadataManager: of.TrustMetadataManager, Uploads: uploads,
 		}
 		if !l.IsDirect() {
 			rules.Addresses = Addresses(l)

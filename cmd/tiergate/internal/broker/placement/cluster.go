@@ -16,6 +16,7 @@ import (
 
 	"tiergate/codec"
 	"tiergate/internal/lookup"
+	"tiergate/internal/replica"
 	"tiergate/upstream"
 )
 
@@ -95,18 +96,21 @@ func (c *Cluster) Describe(ctx context.Context, from kmsg.Requestor, topics []st
 type TopicConfig struct {
 	Err             error
 	Tiered, Unclean bool
+	// KeepsAllLocally: the local retention equals the retention.
+	KeepsAllLocally bool
 	SegmentBytes    int64
 }
 
 // Configs returns a config for each topic.
 func (c *Cluster) Configs(ctx context.Context, topics []string) map[string]TopicConfig {
 	const tiered, unclean, segment = "remote.storage.enable", "unclean.leader.election.enable", "segment.bytes"
-	configs, _ := lookup.TopicConfigs(ctx, c.Client, topics, tiered, unclean, segment) // the topics have the error too
+	configs, _ := lookup.TopicConfigs(ctx, c.Client, topics, append(replica.ConfigNames(), unclean, segment)...) // the topics have the error too
 	all := make(map[string]TopicConfig, len(configs))
 	for topic, config := range configs {
 		size, err := strconv.ParseInt(config.Values[segment], 10, 64)
+		keepsAll, _ := replica.KeepsAllLocally(config.Values) // It is true after an error.
 		all[topic] = TopicConfig{
-			Err: cmp.Or(config.Err, err), SegmentBytes: size,
+			Err: cmp.Or(config.Err, err), SegmentBytes: size, KeepsAllLocally: keepsAll,
 			Tiered: config.Values[tiered] == "true" && !codec.NeverTiered(topic), Unclean: config.Values[unclean] != "false",
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"tiergate/cmd/tiergate/internal/broker/placement"
 	"tiergate/codec"
 	"tiergate/internal/lookup"
+	"tiergate/internal/replica"
 )
 
 // Facts are what is known of one replica. Each number may be unknown.
@@ -42,6 +43,11 @@ func (f *Facts) ToGo() int64 { return f.bytes(f.from(), f.LeaderEnd) }
 
 // Saved estimates what a skip saves.
 func (f *Facts) Saved() int64 { return f.bytes(f.from(), f.Pending) }
+
+// Downloads reports whether Kafka alone would build the replica from remote storage.
+func (f *Facts) Downloads() bool {
+	return replica.Candidate{End: f.End, LogStart: f.LogStart, LocalStart: f.LocalStart}.Downloads()
+}
 
 // KeepsLog reports whether the replica has records that Kafka alone would keep.
 func (f *Facts) KeepsLog() bool { return f.End >= f.LocalStart && f.End > f.LogStart }

@@ -34,7 +34,7 @@ const (
 	NotKnown      Reason = "unknown"
 	NotSeen       Reason = "not_seen"
 	NoProgress    Reason = "no_progress"
-	SlowStorage   Reason = "slow_storage"
+	Copying       Reason = "copying"
 	Offline       Reason = "offline"
 	OnlyReplica   Reason = "only_replica"
 )
@@ -52,7 +52,7 @@ var sentences = map[Reason]string{
 	NotKnown:      "the leader's log or the topic's config could not be read",
 	NotSeen:       "the broker did not fetch it through tiergate",
 	NoProgress:    "it made no progress, so tiergate stopped redirecting it",
-	SlowStorage:   "a download from remote storage held up replicas that were in sync",
+	Copying:       "Kafka copies it from the leader's disk, so there is no download to move",
 	Offline:       "offline: its log directory has failed",
 	OnlyReplica:   "no other replica is in sync, so there is nothing to copy from",
 
@@ -65,8 +65,12 @@ var sentences = map[Reason]string{
 		"if a reassignment adds several replicas, start tiergate on each broker before the reassignment",
 	Reason(replica.MetadataAtRisk.String()): "__remote_log_metadata has a single replica, or none in sync on another broker; " +
 		"skipped records cannot be found without it",
-	Reason(replica.NotBuilt.String()):    "the broker did not build it from remote storage in time",
-	Reason(replica.OldFollower.String()): "metadata.version is below 3.5, so the broker cannot start from remote storage",
+	Reason(replica.NotBuilt.String()):           "the broker did not build it from remote storage in time",
+	Reason(replica.FullLocalRetention.String()): "the topic's local retention equals its retention, so every disk keeps every record",
+	Reason(replica.ConfigDenied.String()):       "the topic's config is not known; grant DESCRIBE_CONFIGS on the topic to the principal",
+	Reason(replica.MetadataDenied.String()):     "__remote_log_metadata cannot be checked; grant DESCRIBE on it to the principal",
+	Reason(replica.OtherMetadataManager.String()): "tiergate cannot check the cluster's metadata manager; " +
+		"give --trust-metadata-manager if its data survives the loss of a disk",
 	Reason(replica.Denied.String()):      "the broker's principal lacks DESCRIBE or READ on the topic",
 	Reason(replica.Failed.String()):      "a lookup at the leader failed",
 	Reason(replica.Timeout.String()):     "the lookups at the leader took too long",
@@ -132,6 +136,8 @@ func (p Policy) Against(f *Facts) Reason {
 		return InSync
 	case f.Config.Err == nil && !f.Config.Tiered:
 		return NotTiered
+	case f.Config.Err == nil && f.Config.KeepsAllLocally && early != NotChosen: // The rule would refuse it, so nothing need wait.
+		return Reason(replica.FullLocalRetention.String())
 	case early != "":
 		return early
 	case f.Config.Err != nil || f.LeaderBytes < 0:

@@ -91,7 +91,10 @@ type simCluster struct {
 func newSimCluster(tb testing.TB) *simCluster {
 	c := &simCluster{
 		tb: tb, addresses: map[int32]*net.TCPAddr{}, logs: map[lookup.Partition]*simLog{}, down: map[int32]bool{self: true}, sent: map[kmsg.Key]int{},
-		configs: map[string]string{"remote.storage.enable": "true", "unclean.leader.election.enable": "false", "segment.bytes": "10485760", "retention.ms": "-1"},
+		configs: map[string]string{
+			"remote.storage.enable": "true", "unclean.leader.election.enable": "false", "segment.bytes": "10485760",
+			"retention.ms": "-1", "local.retention.ms": "-2", "retention.bytes": "-1", "local.retention.bytes": "1099511627776",
+		},
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

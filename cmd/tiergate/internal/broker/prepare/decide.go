@@ -21,7 +21,8 @@ import (
 const (
 	noLeader        policy.Reason = "no_leader"
 	leaderDamaged   policy.Reason = "leader_damaged"
-	metadataHidden  policy.Reason = "metadata_denied"
+	notUploaded     policy.Reason = "not_in_remote_storage"
+	metadataUnread  policy.Reason = "metadata_unread"
 	keptLocal       policy.Reason = "kept_local"
 	mayLead         policy.Reason = "eligible_leader"
 	hasPartitionDir policy.Reason = "has_folder"
@@ -37,7 +38,9 @@ var sentences = map[policy.Reason]string{
 	hasPartitionDir: "the broker has a directory for it",
 	notWritten:      "the run ended before its directory was written",
 	noLogDirChoice:  "the broker did not accept a log directory for it",
-	metadataHidden:  "the principal lacks DESCRIBE on __remote_log_metadata, so it is not known whether skipped records could be found",
+	notUploaded:     "remote storage lacks records that the leader reports as uploaded; \"tiergate replicas\" shows the repair",
+	metadataUnread:  "__remote_log_metadata could not be read, so it is not known what remote storage has",
+	policy.Reason(replica.MetadataDenied.String()):     "__remote_log_metadata cannot be checked; grant READ on it to the principal",
 	policy.Reason(replica.AbortedTransaction.String()): "the replica would start inside an aborted transaction",
 	policy.Reason(replica.LaggingReplica.String()):     "another replica is down or still copying, so a full copy is the safe choice",
 }
@@ -95,6 +98,7 @@ func (d *decider) decide(ctx context.Context, partitions []*partition, place fun
 		leaders.Go(func() { d.findStarts(limited, leader, led) })
 	}
 	leaders.Wait()
+	d.checkCovered(ctx, all)
 	return all, ctx.Err()
 }
 
@@ -112,7 +116,9 @@ func (d *decider) applyPolicy(c *candidate) {
 
 // target describes the broker to the safety rule.
 func (d *decider) target() replica.Target {
-	return replica.Target{Node: d.broker.ID, OtherMetadataManager: d.hasOtherMetadataManager()}
+	return replica.Target{
+		Node: d.broker.ID, OtherMetadataManager: d.hasOtherMetadataManager(), TrustMetadataManager: d.options.TrustMetadataManager,
+	}
 }
 
 // findStarts applies --keep-local and the safety rule to the candidates of one leader.
@@ -134,8 +140,6 @@ func (d *decider) findStarts(ctx context.Context, leader int32, led []*candidate
 		switch c := open[i]; {
 		case errors.Is(found.Err, replica.ErrLeaderLacksEpochs):
 			c.why = leaderDamaged
-		case errors.Is(found.Err, replica.ErrMetadataDenied):
-			c.why = metadataHidden
 		case found.Outcome != replica.Skipped:
 			c.why = policy.Reason(found.Outcome.String())
 			c.again = found.Outcome == replica.Failed || found.Outcome == replica.Timeout

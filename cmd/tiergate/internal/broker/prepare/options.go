@@ -26,18 +26,19 @@ import (
 
 // Options are the flags of `tiergate prepare`.
 type Options struct {
-	File             string        `arg:"" optional:"" help:"The broker's server.properties. Not needed with --image."`
-	BootstrapServers []string      `short:"b" aliases:"bootstrap-server" placeholder:"HOST:PORT" help:"Inter-broker listeners of other brokers. Needed while this broker is down."`
-	Plan             []string      `sep:"none" placeholder:"FILE" help:"The broker is running: prepare the replicas that this reassignment plan, or these proposals of Cruise Control, bring to it. May be repeated; - is standard input."`
-	Replace          bool          `help:"Also replace logs of a stopped broker that are far behind. Kafka deletes them."`
-	DryRun           bool          `help:"Print what would be prepared, and change nothing."`
-	KeepLocal        Keep          `placeholder:"SIZE|TIME" help:"Copy at least so much of each partition, as in 10GiB or 6h, so that recent reads stay local."`
-	Topic            []string      `short:"t" placeholder:"TOPIC" help:"Only these topics are prepared, by name or with * and ?; may be repeated. Default: all."`
-	ExcludeTopic     []string      `placeholder:"TOPIC" help:"These topics are left to Kafka; may be repeated."`
-	MinSaving        policy.Size   `default:"1MiB" placeholder:"SIZE" help:"A partition is prepared only if that saves so much (${default})."`
-	Wait             time.Duration `default:"40s" placeholder:"DURATION" help:"How long to wait until a broker that has just died is fenced, and new leaders know their uploads. With --protect, also for other brokers to start (${default})."`
-	Timeout          time.Duration `placeholder:"DURATION" help:"Stop after this time, with exit code 2. Default: no limit."`
-	JSON             bool          `name:"json" help:"Print one JSON object per line."`
+	File                 string        `arg:"" optional:"" help:"The broker's server.properties. Not needed with --image."`
+	BootstrapServers     []string      `short:"b" aliases:"bootstrap-server" placeholder:"HOST:PORT" help:"Inter-broker listeners of other brokers. Needed while this broker is down."`
+	Plan                 []string      `sep:"none" placeholder:"FILE" help:"The broker is running: prepare the replicas that this reassignment plan, or these proposals of Cruise Control, bring to it. May be repeated; - is standard input."`
+	Replace              bool          `help:"Also replace logs of a stopped broker that are far behind. Kafka deletes them."`
+	DryRun               bool          `help:"Print what would be prepared, and change nothing."`
+	KeepLocal            Keep          `placeholder:"SIZE|TIME" help:"Copy at least so much of each partition, as in 10GiB or 6h, so that recent reads stay local."`
+	Topic                []string      `short:"t" placeholder:"TOPIC" help:"Only these topics are prepared, by name or with * and ?; may be repeated. Default: all."`
+	ExcludeTopic         []string      `placeholder:"TOPIC" help:"These topics are left to Kafka; may be repeated."`
+	MinSaving            policy.Size   `default:"1MiB" placeholder:"SIZE" help:"A partition is prepared only if that saves so much (${default})."`
+	TrustMetadataManager bool          `help:"Let replicas skip although the cluster has another metadata manager, whose data tiergate cannot check."`
+	Wait                 time.Duration `default:"40s" placeholder:"DURATION" help:"How long to wait until a broker that has just died is fenced, and new leaders know their uploads. With --protect, also for other brokers to start (${default})."`
+	Timeout              time.Duration `placeholder:"DURATION" help:"Stop after this time, with exit code 2. Default: no limit."`
+	JSON                 bool          `name:"json" help:"Print one JSON object per line."`
 
 	Restore      bool     `group:"Partitions that have lost their replicas" help:"Restore partitions without a leader from remote storage. Also TIERGATE_RESTORE=true."`
 	Checked      *[]int32 `group:"Partitions that have lost their replicas" placeholder:"NODE" help:"With --restore, directly before a start: the ids of the nodes on which this command has run. A stopped broker that is missing holds this one back. Also TIERGATE_CHECKED."`

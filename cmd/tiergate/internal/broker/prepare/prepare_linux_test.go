@@ -57,6 +57,7 @@ func newScene(tb testing.TB) *scene {
 	s := &scene{simCluster: newSimCluster(tb), simLog: usualLog(), dirs: []string{tb.TempDir()}, properties: "process.roles=broker\n"}
 	s.logs[orders] = s.simLog
 	s.Options = Options{File: filepath.Join(tb.TempDir(), "server.properties"), BootstrapServers: []string{s.addresses[1].String()}, MinSaving: 1 << 20, JSON: true}
+	s.TrustMetadataManager = true // It counts only until a test adds the metadata topic.
 	return s
 }
 

@@ -38,7 +38,7 @@ type remoteLog struct {
 	err error
 }
 
-// metadataReader reads __remote_log_metadata for a broker that is stopped.
+// metadataReader reads __remote_log_metadata.
 type metadataReader struct {
 	*site
 	maxSegments int
@@ -130,9 +130,9 @@ func (m *metadataReader) topic() (topic remotemetadata.Topic) {
 	return topic
 }
 
-// otherBroker returns nil for the stopped broker, which the cluster may still name as a leader.
+// otherBroker returns nil for this broker if it is stopped. The cluster may still name it as a leader.
 func (m *metadataReader) otherBroker(node int32) kmsg.Requestor {
-	if node == m.broker.ID {
+	if node == m.broker.ID && !m.dirs.Running {
 		return nil
 	}
 	return m.cluster.Client.Broker(int(node))

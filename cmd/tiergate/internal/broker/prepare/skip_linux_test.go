@@ -4,13 +4,19 @@
 package prepare
 
 import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/cache/tiered"
 	"tiergate/codec"
+	"tiergate/internal/lab/tierlog"
 	"tiergate/internal/lookup"
 )
 
@@ -67,7 +73,8 @@ func TestTheMetadataMustSurvive(t *testing.T) {
 				s.logs[lookup.Partition{Topic: codec.RemoteLogMetadata, Index: i}] = &simLog{leader: 1, replicas: others, isr: others}
 			}
 			own := lookup.Partition{Topic: codec.RemoteLogMetadata, Index: tiered.MetadataPartition(s.topicID, 0, partitions)}
-			s.logs[own] = &simLog{leader: leader, replicas: replicas, isr: isr}
+			s.logs[own] = describing(uploads(s.simLog, 50, 200, 400)...)
+			s.logs[own].leader, s.logs[own].replicas, s.logs[own].isr = leader, replicas, isr
 		}
 	}
 	fails := func(code int16, properties string) func(*scene) {
@@ -80,16 +87,129 @@ func TestTheMetadataMustSurvive(t *testing.T) {
 			})
 		}
 	}
+	distrusts := func(change func(*scene)) func(*scene) {
+		return func(s *scene) { change(s); s.TrustMetadataManager = false }
+	}
 	const atRisk, otherManager = `"metadata_at_risk"`, "remote.log.metadata.manager.class.name=com.example.Manager\n"
 	one, two := []int32{1}, []int32{1, 2}
 	runSkipCases(t, map[string]skipCase{
-		"replicated":                  {metadata(one, 1, two, two), "", atX},
-		"one replica is left":         {metadata(one, 1, []int32{1, self}, one), "", atX},
-		"a single replica":            {metadata(two, 1, one, one), atRisk, ""},
-		"no leader":                   {metadata(two, -1, two, one), atRisk, ""},
-		"no such topic":               {fails(kerr.UnknownTopicOrPartition.Code, ""), "", atX},
-		"an error":                    {fails(kerr.UnknownServerError.Code, ""), `"failed"`, ""},
-		"denied":                      {fails(kerr.TopicAuthorizationFailed.Code, ""), `"metadata_denied"`, ""},
-		"denied with another manager": {fails(kerr.TopicAuthorizationFailed.Code, otherManager), "", atX},
+		"replicated":                    {metadata(one, 1, two, two), "", atX},
+		"one replica is left":           {metadata(one, 1, []int32{1, self}, one), "", atX},
+		"a single replica":              {metadata(two, 1, one, one), atRisk, ""},
+		"no leader":                     {metadata(two, -1, two, one), atRisk, ""},
+		"no such topic":                 {fails(kerr.UnknownTopicOrPartition.Code, ""), "", atX},
+		"no such topic and no choice":   {distrusts(fails(kerr.UnknownTopicOrPartition.Code, "")), `"other_metadata_manager"`, ""},
+		"another manager and no choice": {distrusts(fails(0, otherManager)), `"other_metadata_manager"`, ""},
+		"an error":                      {fails(kerr.UnknownServerError.Code, ""), `"failed"`, ""},
+		"denied":                        {fails(kerr.TopicAuthorizationFailed.Code, ""), `"metadata_denied"`, ""},
+		"denied with another manager":   {fails(kerr.TopicAuthorizationFailed.Code, otherManager), "", atX},
 	})
+}
+
+// uploads returns the records of finished segments of orders-0, from each bound to the next, with the epochs of a log.
+func uploads(l *simLog, bounds ...int64) (records [][]byte) {
+	for i, start := range bounds[:len(bounds)-1] {
+		segment := remoteSegment(0, start, bounds[i+1]-1, l.epochAt(start))
+		binary.BigEndian.PutUint64(segment.ID[:], uint64(start))
+		for _, e := range l.epochs {
+			if e.Offset > start && e.Offset <= segment.End {
+				segment.Epochs = append(segment.Epochs, tierlog.EpochStart(e))
+			}
+		}
+		records = append(records, segment.Record(), segment.Update(tierlog.CopySegmentFinished))
+	}
+	return records
+}
+
+// describing returns a healthy partition of the metadata topic.
+func describing(records ...[]byte) *simLog {
+	both := []int32{1, 2}
+	return &simLog{leader: 1, replicas: both, isr: both, end: int64(len(records)), record: func(offset int64) []byte { return records[offset] }}
+}
+
+func TestTheLocalRetentionMustBeShorter(t *testing.T) {
+	const full = `"full_local_retention"`
+	runSkipCases(t, map[string]skipCase{
+		"the default":             {func(s *scene) { s.configs["local.retention.bytes"] = "-2" }, full, ""},
+		"the same value":          {func(s *scene) { s.configs["retention.bytes"] = s.configs["local.retention.bytes"] }, full, ""},
+		"shorter and still local": {func(s *scene) { s.local = s.start }, "", atX},
+	})
+}
+
+func TestRemoteStorageMustHaveWhatIsSkipped(t *testing.T) {
+	usual, source := usualLog(), lookup.Partition{Topic: codec.RemoteLogMetadata}
+	has := func(records ...[][]byte) func(*scene) {
+		return func(s *scene) { s.logs[source] = describing(slices.Concat(records...)...) }
+	}
+	and := func(first, second func(*scene)) func(*scene) { return func(s *scene) { first(s); second(s) } }
+	fetchFails := func(code int16) func(*scene) {
+		return func(s *scene) {
+			on(s, func(_ int32, _ kmsg.Request, resp *kmsg.FetchResponse) {
+				if resp.Topics[0].Topic == source.Topic {
+					resp.Topics[0].Partitions[0].ErrorCode = code
+				}
+			})
+		}
+	}
+	replaces := func(s *scene) { s.hasLog(120); s.Replace = true }
+	whole, middle := uploads(usual, 50, 100, 300, 400), remoteSegment(9, 100, 299, 1)
+	own := middle
+	own.Epochs = []tierlog.EpochStart{{Epoch: 1, Offset: 100}, {Epoch: 4, Offset: 200}}
+	around := func(records ...[]byte) func(*scene) {
+		return has(uploads(usual, 50, 100), records, uploads(usual, 300, 400))
+	}
+	finished, deleting := own.Update(tierlog.CopySegmentFinished), own.Update(tierlog.DeleteSegmentStarted)
+	const lacks = `"not_in_remote_storage"`
+	runSkipCases(t, map[string]skipCase{
+		"all of it":                      {around(own.Record(), finished), "", atX},
+		"segments that overlap":          {has(uploads(usual, 50, 250), uploads(usual, 150, 450)), "", atX},
+		"nothing":                        {has(), lacks, ""},
+		"only the last upload":           {has(uploads(usual, 300, 400)), lacks, ""},
+		"not the last offset":            {has(uploads(usual, 50, 399)), lacks, ""},
+		"a gap of one offset":            {has(uploads(usual, 50, 250), uploads(usual, 251, 400)), lacks, ""},
+		"a copy has not finished":        {around(own.Record()), lacks, ""},
+		"a segment is being deleted":     {around(own.Record(), finished, deleting), lacks, ""},
+		"a segment of another history":   {around(middle.Record(), finished), lacks, ""},
+		"a gap above the kept start":     {and(has(uploads(usual, 50, 300)), func(s *scene) { s.KeepLocal.bytes = 200 << 20 }), "", "300: 1 50, 4 200"},
+		"a gap that Kafka does not copy": {has(uploads(usual, 100, 400)), "", atX},
+		"a gap below a replaced log":     {and(has(uploads(usual, 100, 400)), replaces), lacks, "120: "},
+		"no gap below a replaced log":    {and(has(whole), replaces), "", atX},
+		"the topic may not be read":      {and(has(whole), fetchFails(kerr.TopicAuthorizationFailed.Code)), `"metadata_denied"`, ""},
+		"a record cannot be read":        {has(whole, [][]byte{{9}}), `"metadata_unread"`, ""},
+		"the read outlasts --timeout": {
+			and(and(has(whole), fetchFails(kerr.NotLeaderForPartition.Code)), func(s *scene) { s.Timeout = 4 * time.Second }), `"metadata_unread"`, "",
+		},
+	})
+}
+
+// BenchmarkCovered prepares 1,000 simulated partitions within the --timeout of the chart and the drop-in. A tenth of
+// their segments is still local.
+func BenchmarkCovered(b *testing.B) {
+	const records, partitions = 5_000_000, 1000
+	for _, sources := range []int{50, 1} {
+		b.Run(fmt.Sprintf("records=%d/sources=%d", records, sources), func(b *testing.B) {
+			s := newScene(b)
+			delete(s.logs, orders)
+			s.manySegments(records, partitions, partitions, sources)
+			for _, l := range s.logs {
+				if l.record != nil {
+					l.replicas, l.isr = []int32{1, 2}, []int32{1, 2}
+				}
+			}
+			s.Timeout = time.Minute
+			s.start, s.pending = 0, records/partitions*50
+			s.local, s.end, s.epochs = s.pending/10*9, s.pending+100, nil
+			for offset := int64(0); offset < s.pending; offset += 1000 {
+				s.leaderEpoch = int32(offset / 1000)
+				s.epochs = append(s.epochs, lookup.EpochStart{Epoch: s.leaderEpoch, Offset: offset})
+			}
+			for b.Loop() {
+				s.dirs = []string{b.TempDir()}
+				if code, out := s.run(b.Context()); code != 0 || strings.Count(out, fmt.Sprintf(`"start":%d`, s.pending)) != partitions {
+					b.Fatalf("exit code %d:\n%.2000s", code, out)
+				}
+			}
+			reportPeak(b)
+		})
+	}
 }

@@ -49,8 +49,7 @@ func (r *run) collectResult(ctx context.Context, found *findings, unfinished []r
 	configs := r.cluster.Configs(ctx, placement.TopicsOf(v.Replicas))
 	for _, a := range v.Replicas {
 		h := histories[a.Partition]
-		res.SavedBytes += h.total.saved
-		res.DroppedBytes += h.total.dropped
+		res.SavedBytes += h.saved
 		if h.start > 0 {
 			res.Skipped = append(res.Skipped, skip{a.Topic, a.Index, h.start})
 		} else if _, ok := r.wasBehind[a.Partition]; ok {

@@ -11,10 +11,10 @@
 //	whether tiergate does harm  watch.go
 //	the run and its end         run.go, verify.go, lost.go; dryrun.go for --dry-run
 //	the result                  collect.go, result.go
-//	what people see             display.go, text.go
+//	what people see             display.go, text.go, advice.go
 //
-// A replica that skips drops its local log, reads its leader epochs from remote storage, and copies from the first offset
-// that is not uploaded yet. For the other replicas, the run looks again every 5 to 15 s whether they may skip. It reads the
+// A replica can skip only if its leader sends it to remote storage anyway. It then reads its leader epochs up to the first
+// offset that is not uploaded yet, and copies from there. For the other replicas, the run advises prepare. It reads the
 // broker list every 2 s, and resolves names every 10 s.
 //
 // The redirect ends with the process, because the kernel then removes the table. While the process is frozen, the table
@@ -26,8 +26,8 @@
 // broker's read of a replica's leader epochs from remote storage. The times are for a replica.lag.time.max.ms of 30 s,
 // and scale with the leaders' value between 9 and 60 s, so that tiergate is gone before a replica would leave the ISR.
 //
-//   - If a download fails, or keeps an in-sync replica behind for 5 s, no replica skips for a minute. The pause doubles
-//     each time, up to an hour.
+//   - If a failed download gets a replica held back, no replica skips for a minute. The pause doubles each time, up to
+//     an hour.
 //   - If a replica that is skipping or waiting to skip makes no progress for 15 s, and no other completes a skip, it is
 //     left to Kafka for 15 s. If there is still no progress 5 s later, the redirect ends. A replica that has dropped
 //     its log gets a minute.

@@ -59,6 +59,13 @@ func (r *run) dryRun(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return &program.Exit{Code: program.ExitCutShort}
 	}
+	var copying []string
+	for i, p := range predictions {
+		if p.Reason == policy.Copying {
+			copying = append(copying, all[i].String())
+		}
+	}
+	r.adviseOnCopies(copying)
 	r.display.flush()
 	if r.options.JSON {
 		for _, p := range predictions {
@@ -74,7 +81,7 @@ func (r *run) dryRun(ctx context.Context) error {
 }
 
 func (r *run) predict(ctx context.Context, f *policy.Facts) policy.Planned {
-	p := policy.Planned{Event: "plan", Topic: f.Topic, Partition: f.Index, Reason: r.policy.Against(f)}
+	p := policy.Planned{Event: "plan", Topic: f.Topic, Partition: f.Index, Reason: against(r.policy, f)}
 	switch {
 	case f.Offline:
 		p.Reason = policy.Offline
@@ -86,6 +93,7 @@ func (r *run) predict(ctx context.Context, f *policy.Facts) policy.Planned {
 		d := replica.Decide(ctx, replica.Question{
 			Leader: r.cluster.Client.Broker(int(f.Leader)), Brokers: r.cluster.Cluster,
 			Topic: f.Topic, Partition: f.Index, Replica: r.broker.ID, LeaderEpoch: -1,
+			TrustMetadataManager: r.options.TrustMetadataManager,
 		})
 		p.Skips = d.Outcome == replica.Skipped
 		if !p.Skips {
@@ -94,7 +102,7 @@ func (r *run) predict(ctx context.Context, f *policy.Facts) policy.Planned {
 	}
 	switch {
 	case p.Skips:
-		p.Amounts = policy.AmountsOf(f.ToGo()-f.Saved(), f.Saved(), f.Dropped())
+		p.Amounts = policy.AmountsOf(f.ToGo()-f.Saved(), f.Saved(), 0)
 	case f.InSync:
 		p.Amounts = policy.AmountsOf(0, 0, 0)
 	default:

@@ -58,7 +58,7 @@ func (s *factSource) fill(ctx context.Context, all []*policy.Facts) (late map[lo
 			f.Assigned = k.Assigned
 			f.Config = k.Config
 			f.LeaderBytes = k.LeaderBytes
-			f.OwnBytes = k.OwnBytes
+			f.OwnBytes = placement.Unknown
 			f.Starting = k.Starting
 		} else {
 			late[f.Partition] = true
@@ -100,11 +100,11 @@ func (s *factSource) refresh(ctx context.Context, all []*policy.Facts) (needed [
 	return needed
 }
 
-// complete adds the ISR, the topic's config and the sizes to facts.
+// complete adds the ISR, the topic's config and the leader's size to facts.
 func complete(ctx context.Context, c *placement.Cluster, all []*policy.Facts) {
 	byID, topics := map[lookup.Partition]*policy.Facts{}, map[string]bool{}
 	for _, f := range all {
-		f.LeaderBytes, f.OwnBytes = placement.Unknown, placement.Unknown
+		f.LeaderBytes = placement.Unknown
 		byID[f.Partition] = f
 		topics[f.Topic] = true
 	}
@@ -121,12 +121,8 @@ func complete(ctx context.Context, c *placement.Cluster, all []*policy.Facts) {
 		f.Starting = !v.Lists(c.Self)
 	}
 	replicas := slices.DeleteFunc(v.Replicas, func(a placement.Assigned) bool { return byID[a.Partition] == nil })
-	var kept []lookup.Partition
 	for _, a := range replicas {
 		byID[a.Partition].Assigned = a
-		if byID[a.Partition].KeepsLog() {
-			kept = append(kept, a.Partition)
-		}
 	}
 	placement.EachLeader(replicas, func(leader int32, partitions []lookup.Partition) {
 		sizes, _ := c.Sizes(ctx, leader, partitions) // they stay unknown
@@ -134,12 +130,4 @@ func complete(ctx context.Context, c *placement.Cluster, all []*policy.Facts) {
 			byID[p].LeaderBytes = sizes.Of(p)
 		}
 	})
-	if len(kept) > 0 && v.Lists(c.Self) {
-		ctx, cancel := context.WithTimeout(ctx, time.Second) // a broker that starts is slow, and Dropped has an estimate
-		defer cancel()
-		sizes, _ := c.Sizes(ctx, c.Self, kept)
-		for _, p := range kept {
-			byID[p].OwnBytes = sizes.Of(p)
-		}
-	}
 }

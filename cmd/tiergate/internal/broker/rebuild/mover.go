@@ -28,7 +28,7 @@ const (
 	maxRefusals = 5
 	// firstLost is the time without a Fetch after which another replica takes the place of the first.
 	firstLost = 10 * time.Second
-	// firstPause is the time without skips after a failed download. It doubles, since each try drops a log.
+	// firstPause is the time without skips after a failed download. It doubles with each failure.
 	firstPause = time.Minute
 	maxPause   = time.Hour
 )
@@ -37,18 +37,18 @@ const (
 type history struct {
 	// why is the reason for which the replica was last left to copy.
 	why policy.Reason
-	// chosen is set from the decision for a skip until its result is known. expected is what that skip saves and drops.
+	// chosen is set from the decision for a skip until its result is known. expected is what that skip saves, in bytes.
 	chosen   bool
-	expected saving
+	expected int64
 	// held is set if the replica was last told to wait or to move. That was at the time asked, when its log ended at end.
 	held  bool
 	asked time.Time
 	end   int64
 	// free is the time until which the replica is left to Kafka, because it made no progress.
 	free time.Time
-	// start is the offset of its last skip, or 0. total is what its skips have saved and dropped.
+	// start is the offset of its last skip, or 0. saved estimates what its skips have saved, in bytes.
 	start int64
-	total saving
+	saved int64
 }
 
 // release notes that no skip of the replica is under way any longer.
@@ -57,17 +57,9 @@ func (h *history) release() {
 	h.held = false
 }
 
-// saving has estimates, in bytes.
-type saving struct{ saved, dropped int64 }
-
-func (s *saving) add(t saving) {
-	s.saved += t.saved
-	s.dropped += t.dropped
-}
-
 // proofState says how far the broker has shown that it can read remote storage.
 //
-//	proofNeeded ──► proofPending ──► proofGiven ──► (a download fails or is slow) proofNeeded
+//	proofNeeded ──► proofPending ──► proofGiven ──► (a download fails) proofNeeded
 //	                     ╰──► proofFailed ──╯
 type proofState uint8
 
@@ -82,7 +74,7 @@ const (
 	proofGiven
 )
 
-// mover is the replica.Mover of a run. A follower drops its log before it reads remote storage. So one
+// mover is the replica.Mover of a run. A replica that has skipped depends on remote storage for more of its records. So one
 // replica goes first, and the others follow once the broker has delivered that replica's skipped records.
 type mover struct {
 	policy policy.Policy
@@ -114,10 +106,9 @@ type mover struct {
 	// Replicas wait for the broker's start until startEnd, which is zero unless the broker is starting.
 	startEnd time.Time
 
-	// No replica skips before pauseEnd, for the reason pauseWhy. pause is the length of the last pause.
+	// No replica skips before pauseEnd. pause is the length of the last pause.
 	pause    time.Duration
 	pauseEnd time.Time
-	pauseWhy policy.Reason
 }
 
 func (m *mover) firstHasSkipped() bool { return m.proof == proofPending || m.proof == proofFailed }
@@ -138,11 +129,12 @@ func (m *mover) history(p lookup.Partition) *history {
 	return m.histories[p]
 }
 
-// copied records why the replica is copied. Near its end, every copy has too little left to skip, so such a
-// reason does not replace an earlier one.
+// copied records why the replica is copied. Every copy is under way at some time, and near its end has too little left to
+// skip. So such a reason replaces only one that says nothing.
 func (h *history) copied(why policy.Reason) {
 	nearEnd := why == policy.InSync || why == policy.NothingToSkip || why == policy.SmallSaving || why == policy.LargeLocalLog
-	if !nearEnd || h.why == "" {
+	wasUnknown := h.why == policy.NoUploadKnown || h.why == policy.NotKnown
+	if h.why == "" || !nearEnd && (why != policy.Copying || wasUnknown) {
 		h.why = why
 	}
 }
@@ -178,7 +170,7 @@ func (m *mover) Choose(ctx context.Context, candidates []replica.Candidate) []re
 		case late[p]:
 			reasons[i] = m.against(p)
 		default:
-			reasons[i] = cmp.Or(m.policy.Against(&all[i]), m.against(all[i].Partition))
+			reasons[i] = cmp.Or(against(m.policy, &all[i]), m.against(p))
 			if reasons[i] == "" {
 				wanted = append(wanted, &all[i])
 			}
@@ -198,14 +190,13 @@ func (m *mover) Choose(ctx context.Context, candidates []replica.Candidate) []re
 			h.copied(reasons[i])
 		case late[f.Partition]:
 			// It ends below X, so it is not in sync. One that copies for a reason goes on with that.
-			if h.held || h.why == "" {
+			if f.Downloads() && (h.held || h.why == "") {
 				choices[i] = replica.Wait
 			}
 		case starting:
 			choices[i] = replica.Wait
 		case m.proof == proofGiven, m.proof == proofNeeded && f.Partition == m.first:
-			// At a retry the replica may have dropped its log already.
-			h.expected = saving{f.Saved(), max(f.Dropped(), h.expected.dropped)}
+			h.expected = f.Saved()
 			h.chosen = true
 			m.moved = m.now()
 			choices[i] = replica.Move
@@ -222,11 +213,20 @@ func (m *mover) Choose(ctx context.Context, candidates []replica.Candidate) []re
 	return choices
 }
 
+// against returns why a replica is not to skip, or "". One that Kafka copies gets policy.Copying only if a skip would pay.
+func against(p policy.Policy, f *policy.Facts) policy.Reason {
+	why := p.Against(f)
+	if why == "" && !f.Downloads() {
+		return policy.Copying
+	}
+	return why
+}
+
 // against returns why this run leaves a replica to Kafka for now, or "".
 func (m *mover) against(p lookup.Partition) policy.Reason {
 	switch now := m.now(); {
 	case now.Before(m.pauseEnd):
-		return m.pauseWhy
+		return policy.Unproven
 	case now.Before(m.history(p).free):
 		return cmp.Or(m.history(p).why, policy.NoProgress)
 	}
@@ -246,7 +246,7 @@ func (m *mover) starting(wanted []*policy.Facts) bool {
 	return m.now().Before(m.startEnd)
 }
 
-// pickFirst chooses the replica that has the least to lose, unless one is under way.
+// pickFirst chooses the replica that skips the least, unless one is under way.
 func (m *mover) pickFirst(wanted []*policy.Facts) {
 	now := m.now()
 	switch {
@@ -256,7 +256,7 @@ func (m *mover) pickFirst(wanted []*policy.Facts) {
 	case now.Sub(m.firstSeen) < firstLost:
 		return
 	default:
-		m.first = slices.MinFunc(wanted, func(a, b *policy.Facts) int { return int(a.Dropped() - b.Dropped()) }).Partition
+		m.first = slices.MinFunc(wanted, func(a, b *policy.Facts) int { return cmp.Compare(a.Saved(), b.Saved()) }).Partition
 	}
 	m.firstSeen = now
 	if m.waitEnd.IsZero() {
@@ -272,21 +272,22 @@ func (m *mover) Observe(e replica.Event) {
 	h := m.histories[p]
 	switch {
 	case e.Replica != m.self:
+	case e.Kind == replica.Built: // With KIP-1023, a follower skips without being chosen.
+		m.observeSkip(p, m.history(p), e.Decision.Start)
 	case h == nil || !h.chosen:
 		m.observeFailedLookup(p, e)
-	case e.Kind == replica.Built:
-		m.observeSkip(p, h, e.Decision.Start)
 	case e.Kind == replica.HeldBack && e.Reason == replica.NoEpochs:
 		h.release()
 		h.why = policy.Unproven
-		h.expected = saving{}
-		m.pauseSkips(policy.Unproven, fmt.Sprintf("The broker could not read the leader epochs of %s from remote storage: see its log.", p))
+		h.expected = 0
+		m.pauseSkips(fmt.Sprintf("The broker could not read the leader epochs of %s from remote storage: see its log.", p))
 	case e.Kind == replica.Decided && e.Decision.Outcome == replica.NotBuilt:
 		h.why = policy.Reason(replica.NotBuilt.String())
 		h.held = false
 		// Its next Fetch may show that it has dropped its log, so no other replica goes first yet.
 		if p == m.first {
 			m.firstSeen = m.now()
+			m.note(fmt.Sprintf("The broker has not built %s from remote storage in time: see its log.", p))
 		}
 	case e.Kind == replica.Decided && e.Decision.Outcome != replica.Skipped:
 		m.observeRefusal(p, h, e.Decision.Outcome)
@@ -307,8 +308,8 @@ func (m *mover) observeFailedLookup(p lookup.Partition, e replica.Event) {
 func (m *mover) observeSkip(p lookup.Partition, h *history, start int64) {
 	h.release()
 	h.start = start
-	h.total.add(h.expected)
-	h.expected = saving{}
+	h.saved += h.expected
+	h.expected = 0
 	m.built = m.now()
 	if m.proof == proofNeeded {
 		m.proof = proofPending
@@ -331,29 +332,19 @@ func (m *mover) observeRefusal(p lookup.Partition, h *history, why replica.Outco
 }
 
 // pauseSkips leaves all replicas to Kafka for a while. Afterwards one replica goes first again.
-func (m *mover) pauseSkips(why policy.Reason, cause string) {
+func (m *mover) pauseSkips(cause string) {
 	now := m.now()
 	if now.Before(m.pauseEnd) {
 		return // the same outage
 	}
 	m.pause = min(max(2*m.pause, firstPause), maxPause)
 	m.pauseEnd = now.Add(m.pause)
-	m.pauseWhy = why
 	m.waitEnd = now
 	if !m.firstHasSkipped() {
 		m.proof = proofNeeded
 		m.forgetFirst()
 	}
 	m.note(fmt.Sprintf("%s Nothing skips for %s.", cause, number.Duration(m.pause)))
-}
-
-// slow pauses the skips, since a download has held up other replicas.
-func (m *mover) slow(cause string) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if !m.leaving {
-		m.pauseSkips(policy.SlowStorage, cause)
-	}
 }
 
 // letGo leaves replicas to Kafka for a while, and no other waits for the first skip any longer.
@@ -405,6 +396,18 @@ func (m *mover) wasRead(s *survey.Replica) {
 	}
 	m.proof = proofGiven
 	m.forgetFirst()
+}
+
+// copying returns the replicas that Kafka copies although a skip would pay, among those that are behind.
+func (m *mover) copying(behind []placement.Assigned) (names []string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, a := range behind {
+		if h := m.histories[a.Partition]; h != nil && h.why == policy.Copying {
+			names = append(names, a.String())
+		}
+	}
+	return names
 }
 
 func (m *mover) lastBuilt() time.Time {

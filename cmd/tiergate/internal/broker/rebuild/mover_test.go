@@ -18,7 +18,7 @@ import (
 
 const mib = 1 << 20
 
-// moves is a mover with three partitions, of which number 1 has the least to lose.
+// moves is a mover with three partitions, of which number 1 skips the least.
 type moves struct {
 	*mover
 	t      *testing.T
@@ -31,7 +31,7 @@ func newMoves(t *testing.T) *moves {
 	m.mover = &mover{self: 3, note: func(string) {}, now: func() time.Time { return m.clock }, histories: map[lookup.Partition]*history{}}
 	m.lookUp = func(_ context.Context, all []*policy.Facts) map[lookup.Partition]bool {
 		for _, f := range all {
-			f.Config, f.LeaderBytes, f.OwnBytes = placement.TopicConfig{Tiered: true, SegmentBytes: 10 * mib}, 1000*mib, (f.End-f.LocalStart)*mib
+			f.Config, f.LeaderBytes = placement.TopicConfig{Tiered: true, SegmentBytes: 10 * mib}, 1000*mib
 			f.Starting = m.fenced
 		}
 		return nil
@@ -44,9 +44,9 @@ func (m *moves) expect(after time.Duration, want string) {
 	m.t.Helper()
 	m.clock = m.clock.Add(after)
 	var candidates []replica.Candidate
-	for i, end := range []int64{300, 200, 400} {
-		if c := (replica.Candidate{Topic: "orders", Replica: 3, LocalStart: 100, Pending: 1000, LeaderEnd: 1100}); want[i] != '-' {
-			c.Partition, c.End = int32(i), end
+	for i, pending := range []int64{1000, 900, 1050} {
+		if c := (replica.Candidate{Topic: "orders", Replica: 3, LocalStart: 100, LeaderEnd: 1100}); want[i] != '-' {
+			c.Partition, c.Pending = int32(i), pending
 			candidates = append(candidates, c)
 		}
 	}
@@ -71,7 +71,7 @@ func TestOneReplicaGoesFirst(t *testing.T) {
 	m.event(1, replica.Built, replica.Skipped)
 	m.wasRead(&survey.Replica{Read: survey.ReadOK})
 	m.expect(time.Second, "M-M")
-	if got, want := m.snapshot()[lookup.Partition{Topic: "orders", Index: 1}].total, (saving{800 * mib, 100 * mib}); got != want {
+	if got, want := m.snapshot()[lookup.Partition{Topic: "orders", Index: 1}].saved, int64(800*mib); got != want {
 		t.Errorf("got %v, want %v", got, want)
 	}
 	m.leave()
@@ -136,14 +136,16 @@ func TestOthersWaitUntilTheFirstIsRead(t *testing.T) {
 	m.expect(0, "M-M")
 }
 
-func TestSlowStoragePausesAllSkips(t *testing.T) {
-	m := newMoves(t)
-	m.expect(0, "WMW")
-	m.slow("")
-	m.event(1, replica.Built, replica.Skipped)
-	m.wasRead(&survey.Replica{Read: survey.ReadOK})
-	m.expect(firstPause-time.Second, "C-C")
-	m.expect(time.Second, "M-M")
+// A replica that its leader lets copy neither moves nor waits, and an earlier reason stays.
+func TestACopyIsLeftToKafka(t *testing.T) {
+	for before, want := range map[policy.Reason]policy.Reason{"": policy.Copying, policy.NoUploadKnown: policy.Copying, "lagging_replica": "lagging_replica"} {
+		m, p := newMoves(t), lookup.Partition{Topic: "orders"}
+		m.history(p).why = before
+		got := m.Choose(t.Context(), []replica.Candidate{{Topic: "orders", Replica: 3, End: 100, LocalStart: 100, Pending: 1000, LeaderEnd: 1100}})
+		if why := m.snapshot()[p].why; got[0] != replica.Copy || why != want {
+			t.Errorf("after %q: got %v and %q, want %q", before, got, why, want)
+		}
+	}
 }
 
 func TestASlowLookupHoldsNoFetchUp(t *testing.T) {

@@ -19,19 +19,20 @@ import (
 
 // Options are the flags of `tiergate rebuild`.
 type Options struct {
-	File             string           `arg:"" optional:"" help:"The broker's server.properties."`
-	BootstrapServers []string         `short:"b" aliases:"bootstrap-server" placeholder:"HOST:PORT" help:"Inter-broker listeners of other brokers. Needed while this broker is down."`
-	DryRun           bool             `help:"Print what would be copied, skipped and dropped, and change nothing. Needs no privilege."`
-	Topic            []string         `short:"t" placeholder:"TOPIC" help:"Only these topics skip, by name or with * and ?; may be repeated. Default: all."`
-	ExcludeTopic     []string         `placeholder:"TOPIC" help:"These topics are copied as usual; may be repeated."`
-	MinSaving        policy.Size      `default:"1MiB" placeholder:"SIZE" help:"A partition skips only if that saves so much (${default})."`
-	KeepWaiting      bool             `help:"Stay when all replicas are in sync, for further reassignments, until Ctrl-C."`
-	Timeout          time.Duration    `placeholder:"DURATION" help:"Stop redirecting after this time, with exit code 2. Default: no limit."`
-	JSON             bool             `name:"json" help:"Print one JSON object per line."`
-	Verbose          bool             `help:"Also print each decision of the proxy."`
-	Broker           brokerfile.Flags `embed:"" group:"In place of the broker's file"`
-	CertificateFlags `embed:"" group:"With TLS, if the broker's certificate lacks the names of the other brokers"`
-	login.Flags      `embed:"" group:"TLS and SASL in place of the broker's"`
+	File                 string           `arg:"" optional:"" help:"The broker's server.properties."`
+	BootstrapServers     []string         `short:"b" aliases:"bootstrap-server" placeholder:"HOST:PORT" help:"Inter-broker listeners of other brokers. Needed while this broker is down."`
+	DryRun               bool             `help:"Print what would be copied and skipped, and change nothing. Needs no privilege."`
+	Topic                []string         `short:"t" placeholder:"TOPIC" help:"Only these topics skip, by name or with * and ?; may be repeated. Default: all."`
+	ExcludeTopic         []string         `placeholder:"TOPIC" help:"These topics are copied as usual; may be repeated."`
+	MinSaving            policy.Size      `default:"1MiB" placeholder:"SIZE" help:"A partition skips only if that saves so much (${default})."`
+	TrustMetadataManager bool             `help:"Let replicas skip although the cluster has another metadata manager, whose data tiergate cannot check."`
+	KeepWaiting          bool             `help:"Stay when all replicas are in sync, for further reassignments, until Ctrl-C."`
+	Timeout              time.Duration    `placeholder:"DURATION" help:"Stop redirecting after this time, with exit code 2. Default: no limit."`
+	JSON                 bool             `name:"json" help:"Print one JSON object per line."`
+	Verbose              bool             `help:"Also print each decision of the proxy."`
+	Broker               brokerfile.Flags `embed:"" group:"In place of the broker's file"`
+	CertificateFlags     `embed:"" group:"With TLS, if the broker's certificate lacks the names of the other brokers"`
+	login.Flags          `embed:"" group:"TLS and SASL in place of the broker's"`
 }
 
 // CertificateFlags give tiergate certificates with which the broker accepts it as a leader.

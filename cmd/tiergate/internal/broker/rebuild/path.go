@@ -56,6 +56,8 @@ type pathOptions struct {
 	keys    *keyring
 	mover   replica.Mover
 	display *display
+	// trustMetadataManager is the flag.
+	trustMetadataManager bool
 }
 
 // traffic is what the broker has sent to one leader. Only a change of a count has a meaning.

@@ -79,7 +79,9 @@ func (r *run) preflight(ctx context.Context, software string) (err error) {
 		patience: r.factsPatience, known: map[lookup.Partition]*knownFacts{},
 	}
 	r.mover = newMover(r.policy, b.ID, facts, r.display.note, r.clock.now)
-	options := pathOptions{logDirs: b.LogDirs, cluster: c, keys: r.keys, mover: r.mover, display: r.display}
+	options := pathOptions{
+		logDirs: b.LogDirs, cluster: c, keys: r.keys, mover: r.mover, display: r.display, trustMetadataManager: o.TrustMetadataManager,
+	}
 	if err := r.path.check(ctx, options, v.Brokers); err != nil {
 		return err
 	}

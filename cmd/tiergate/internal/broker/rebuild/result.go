@@ -34,7 +34,7 @@ type result struct {
 	Replicas int     `json:"replicas"`
 	InSync   int     `json:"in_sync"`
 	Seconds  float64 `json:"seconds"`
-	// ReceivedBytes is counted. The other two are estimates.
+	// ReceivedBytes is counted. SavedBytes is an estimate. DroppedBytes is 0: Kafka alone would delete the same logs.
 	ReceivedBytes int64 `json:"received_bytes"`
 	SavedBytes    int64 `json:"estimated_saved_bytes"`
 	DroppedBytes  int64 `json:"estimated_dropped_bytes"`

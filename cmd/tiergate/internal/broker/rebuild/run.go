@@ -68,6 +68,7 @@ type run struct {
 	wasBehind  map[lookup.Partition]logEnd
 	lost       losses
 	stallNoted time.Time
+	advised    bool
 }
 
 func newRun(o *Options, out, stderr io.Writer) *run {
@@ -226,6 +227,7 @@ func (r *run) look(ctx context.Context) progress {
 		Node: r.broker.ID, Replicas: len(v.Replicas), InSync: len(v.Replicas) - len(behind), BrokerRuns: r.path.brokerRuns(),
 		ReceivedBytes: r.path.received(), BytesToGo: new(int64),
 	}
+	r.adviseOnCopies(r.mover.copying(behind))
 	var stalled []string
 	now, histories := r.clock.now(), r.mover.snapshot()
 	for _, f := range policy.Gather(limited, r.cluster, v, behind) {
@@ -242,11 +244,10 @@ func (r *run) look(ctx context.Context) progress {
 	}
 	if len(stalled) > 0 && now.Sub(r.stallNoted) > stallNoteEvery {
 		r.stallNoted = now
-		r.display.note(fmt.Sprintf("No progress for a minute in %s. That is normal under a tight throttle. "+
-			"If the broker has logged \"Offset mismatch\" for them, restart it while tiergate runs.", terminal.Listed(stalled)))
+		r.display.note(fmt.Sprintf("No progress for a minute in %s. That is normal under a tight throttle.", terminal.Listed(stalled)))
 	}
 	for _, h := range histories {
-		p.SavedBytes += h.total.saved
+		p.SavedBytes += h.saved
 		if h.start > 0 {
 			p.Skipped++
 		}

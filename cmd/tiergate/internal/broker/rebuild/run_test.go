@@ -67,6 +67,14 @@ func TestExitCodes(t *testing.T) {
 		"a skip": {0, []string{`"start":1000`, "delivers its records", `"read_from_remote_storage":1`, "use --keep-waiting"}, nil, 4, 4, func(w *world) {
 			w.script = at(steps{1: w.move, 2: w.built, 4: func() { w.join(uploaded(1000)) }})
 		}},
+		"a copy is under way": {0, []string{`"reason":"copying"`, "stop.sh --node-id=2", " --replace --log-dir "}, nil, 3, 3, func(w *world) {
+			w.options.File = write(w.t, "server.properties", "remote.log.storage.system.enable=true\nprocess.roles=broker\n")
+			w.script = at(steps{1: func() { w.fetch(100) }, 3: func() { w.join(nil) }})
+		}},
+		"a copy with ZooKeeper": {0, []string{`"reason":"copying"`}, []string{"--replace"}, 3, 3, func(w *world) {
+			w.options.File = write(w.t, "server.properties", "remote.log.storage.system.enable=true\nzookeeper.connect=zk\n")
+			w.script = at(steps{1: func() { w.fetch(100) }, 3: func() { w.join(nil) }})
+		}},
 		"in sync anyway": {0, []string{`"reason":"in_sync"`}, nil, 2, 2, func(w *world) { w.script = at(steps{2: func() { w.join(nil) }}) }},
 		"copied past tiergate": {0, []string{`"reason":"not_seen"`}, nil, 2, 2, func(w *world) {
 			w.cut, w.script = true, at(steps{2: func() { w.join(nil) }})
@@ -109,7 +117,7 @@ func TestExitCodes(t *testing.T) {
 				}
 			}
 		}},
-		"a download hangs": {0, []string{"orders-0 fell behind", "Nothing skips for 1m"}, nil, 25, 25, func(w *world) {
+		"a download hangs": {0, []string{`"start":1000`}, nil, 25, 25, func(w *world) {
 			w.script = at(steps{
 				1:  func() { w.move(); w.fallBehind(); w.cut = true },
 				24: func() { w.built(); w.cut = false },
@@ -240,6 +248,9 @@ func TestExitCodes(t *testing.T) {
 		"dry run, a check fails": {1, []string{"a firewall"}, nil, 0, 0, func(w *world) { w.options.DryRun, w.checkErr = true, errors.New("a firewall") }},
 		"dry run without privilege": {0, []string{"was not tested", `"skips":true`}, nil, 0, 0, func(w *world) {
 			w.options.DryRun, w.privileged, w.options.Broker.LogDir = true, false, nil
+		}},
+		"dry run, another metadata manager": {0, []string{`"reason":"other_metadata_manager"`}, nil, 0, 0, func(w *world) {
+			w.options.DryRun, w.options.TrustMetadataManager = true, false
 		}},
 		"dry run, offline": {2, []string{`"reason":"offline"`}, nil, 0, 0, func(w *world) {
 			w.options.DryRun, w.partitions[1].OfflineReplicas = true, []int32{self}

@@ -40,11 +40,7 @@ func (res *result) text() string {
 			how, res.Seconds, res.Node, res.InSync, program.Count(res.Replicas, "replica"))
 	}
 	if len(res.Skipped) > 0 {
-		fmt.Fprintf(&out, "%s skipped: an estimated %s saved", program.Count(len(res.Skipped), "partition"), number.Bytes(res.SavedBytes))
-		if res.DroppedBytes > 0 {
-			fmt.Fprintf(&out, ", and %s dropped locally", number.Bytes(res.DroppedBytes))
-		}
-		out.WriteString(".\n")
+		fmt.Fprintf(&out, "%s skipped: an estimated %s saved.\n", program.Count(len(res.Skipped), "partition"), number.Bytes(res.SavedBytes))
 	}
 	if res.Read > 0 {
 		fmt.Fprintf(&out, "The broker has delivered records from remote storage for a sample of %s.\n", program.Count(res.Read, "partition"))

@@ -36,9 +36,8 @@ const (
 // lagTime is the leaders' replica.lag.time.max.ms. The limits of the watch are parts of it.
 type lagTime time.Duration
 
-// A replica in the ISR that is behind for so long ends the skips, or the run.
-func (l lagTime) pauseSkips() time.Duration { return time.Duration(l) / 6 }
-func (l lagTime) behind() time.Duration     { return time.Duration(l) / 3 }
+// behind is how long a replica in the ISR may be behind before the run ends.
+func (l lagTime) behind() time.Duration { return time.Duration(l) / 3 }
 
 // letGo is how long a replica may stand still in tiergate's hands.
 func (l lagTime) letGo() time.Duration { return time.Duration(l) / 2 }
@@ -46,7 +45,7 @@ func (l lagTime) letGo() time.Duration { return time.Duration(l) / 2 }
 // giveUp is how long it may do so in all, and how long the watch may be blind.
 func (l lagTime) giveUp() time.Duration { return time.Duration(l) * 2 / 3 }
 
-// download is giveUp for a replica that has dropped its log. If tiergate leaves then, it may get no leader epochs.
+// download is giveUp for a replica that has dropped its log. If tiergate leaves then, nothing keeps it out of the ISR.
 func (l lagTime) download() time.Duration { return time.Duration(l) * 2 }
 
 // watch judges tiergate by what happens to the broker, since no list of causes is complete. Each round compares the
@@ -192,7 +191,7 @@ func (w *watch) checkDials(ctx context.Context) error {
 // checkFollowers finds replicas in the ISR that fall behind. Writes with acks=all wait for them.
 func (w *watch) checkFollowers(r reading, followed []placement.Assigned) error {
 	next := map[lookup.Partition]follower{}
-	var waiting, behind, unseen []string
+	var behind, unseen []string
 	for _, a := range followed {
 		if !a.InSync {
 			continue
@@ -213,10 +212,7 @@ func (w *watch) checkFollowers(r reading, followed []placement.Assigned) error {
 			f.read = r.now
 		default:
 			f.read = r.now
-			// A fetcher that downloads is not freed if tiergate leaves, but further skips would block it again.
-			if l.moving && r.now.Sub(f.since) >= w.lag.pauseSkips() {
-				waiting = append(waiting, a.String())
-			}
+			// A fetcher that downloads is not freed if tiergate leaves.
 			if min(r.now.Sub(f.since), r.now.Sub(l.downloading)) >= w.lag.behind() {
 				behind = append(behind, a.String())
 			}
@@ -224,9 +220,6 @@ func (w *watch) checkFollowers(r reading, followed []placement.Assigned) error {
 		next[a.Partition] = f
 	}
 	w.followers = next
-	if len(waiting) > 0 {
-		w.mover.slow(fmt.Sprintf("%s fell behind while the broker waited for remote storage.", terminal.Listed(waiting)))
-	}
 	switch {
 	case len(behind) > 0:
 		return fmt.Errorf("replicas in the ISR have been behind their leaders for %s: %s",

@@ -85,8 +85,10 @@ func newWorld(t *testing.T) *world {
 	w := &world{t: t, began: time.Unix(1e9, 0), script: func(int) {}, privileged: true, runs: true, listed: true, lag: "30000"}
 	var err error
 	w.sim, err = sim.New(sim.Options{Topics: []sim.Topic{{
-		Name: topic, Partitions: []*tierlog.Log{uploaded(0), uploaded(0)}, Records: sim.NoRecords,
-		Configs: map[string]string{"segment.bytes": "1048576", "unclean.leader.election.enable": "false"},
+		Name: topic, Partitions: []*tierlog.Log{uploaded(0), uploaded(100)}, Records: sim.NoRecords,
+		Configs: map[string]string{
+			"segment.bytes": "1048576", "unclean.leader.election.enable": "false", "retention.ms": "-1", "local.retention.ms": "3600000",
+		},
 	}}})
 	w.must(err)
 	t.Cleanup(w.sim.Close)
@@ -101,7 +103,10 @@ func newWorld(t *testing.T) *world {
 	w.replica(1, short(0), 0, 1)
 	w.control(w.sim.Kfake().TopicInfo(topic).TopicID)
 	w.time = w.began
-	w.options = Options{BootstrapServers: w.sim.Addresses()[:1], JSON: true, Broker: brokerfile.Flags{NodeID: new(int32(self)), LogDir: []string{t.TempDir()}}}
+	w.options = Options{
+		BootstrapServers: w.sim.Addresses()[:1], JSON: true, Broker: brokerfile.Flags{NodeID: new(int32(self)), LogDir: []string{t.TempDir()}},
+		TrustMetadataManager: true, // The simulation has no metadata topic.
+	}
 	return w
 }
 
@@ -212,7 +217,7 @@ func (w *world) run() (code int, output string) {
 
 // fetch has the broker fetch partition 1 at an offset, and returns the mover's choice.
 func (w *world) fetch(end int64) replica.Choice {
-	return w.mover.Choose(w.t.Context(), []replica.Candidate{{Topic: topic, Partition: 1, Replica: self, End: end, Pending: 1000, LeaderEnd: 1100}})[0]
+	return w.mover.Choose(w.t.Context(), []replica.Candidate{{Topic: topic, Partition: 1, Replica: self, End: end, LocalStart: 100, Pending: 1000, LeaderEnd: 1100}})[0]
 }
 
 // move begins the skip of partition 1, and built completes it.
