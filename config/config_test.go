@@ -289,7 +289,7 @@ func TestKeyFaults(t *testing.T) {
 	f(readmeFile+"limits:\n  <<: 3\n", "f:12:7: limits: invalid value of <<: want a mapping or a list of mappings, e.g. *defaults")
 	f(readmeFile+"limits:\n  [a]: 3\n", "f:12:3: limits: invalid key: want plain text")
 	f(readmeFile+"7: 3\n",
-		`f:11:1: 7: unknown key: want one of upstream, listeners, earliest_pending_upload, any_list_offsets_version, replica_bootstrap, tiering, monitor, clusters, limits, log, admin, runtime`)
+		`f:11:1: 7: unknown key: want one of upstream, listeners, earliest_pending_upload, any_list_offsets_version, replica_bootstrap, trust_metadata_manager, tiering, monitor, clusters, limits, log, admin, runtime`)
 }
 
 // A colon without a space after it is a part of the text.

@@ -30,8 +30,8 @@ type replicaMetrics struct {
 	lines      *rate.Limiter
 	suppressed atomic.Int64
 	noRights   logLimiter
-	// refusals limits the warnings about permissions and metadata, which would be the same for every partition.
-	refusals logLimiter
+	// refusals limit the warnings of each of refusalCauses, which would be the same for every partition.
+	refusals map[replica.Outcome]*logLimiter
 }
 
 func newReplicaMetrics() *replicaMetrics {
@@ -44,7 +44,11 @@ func newReplicaMetrics() *replicaMetrics {
 		heldBack: prometheus.NewDesc("tiergate_replicas_held_back",
 			"1 for each replica that tiergate keeps out of the ISR until it has built its leader epochs from remote storage.",
 			[]string{"listener", "topic", "partition", "replica", "reason"}, nil),
-		lines: rate.NewLimiter(replicaLinesPerSecond, replicaLinesBurst),
+		lines:    rate.NewLimiter(replicaLinesPerSecond, replicaLinesBurst),
+		refusals: map[replica.Outcome]*logLimiter{},
+	}
+	for outcome := range refusalCauses {
+		r.refusals[outcome] = new(logLimiter)
 	}
 	for outcome := range replica.Outcomes {
 		r.partitions.WithLabelValues(outcome.String())
@@ -130,7 +134,7 @@ func (r *replicaMetrics) warnOfRefusal(s *Server, outcome replica.Outcome, field
 	if !known {
 		return
 	}
-	if n, ok := r.refusals.allow(); ok {
+	if n, ok := r.refusals[outcome].allow(); ok {
 		s.log.Warn("a replica does not skip, because "+cause, append(fields, "similar", n)...)
 	}
 }

@@ -43,7 +43,10 @@ func (l *lab) segmentKey() string {
 }
 
 func (l *lab) configs() map[string]string {
-	return map[string]string{"remote.storage.enable": "true", "retention.ms": "-1", l.segmentKey(): strconv.Itoa(segmentSize), "segment.index.bytes": "4096"}
+	return map[string]string{
+		"remote.storage.enable": "true", "retention.ms": "-1", "local.retention.ms": cluster.LongLocalRetention,
+		l.segmentKey(): strconv.Itoa(segmentSize), "segment.index.bytes": "4096",
+	}
 }
 
 // topic has one partition. Its methods do nothing after an error, so that they can run beside others.

@@ -9,8 +9,6 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
-	"os"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -39,15 +37,15 @@ func TestFaults(t *testing.T) {
 	l.run("Ctrl-C while remote storage is unreadable", stoppedUnreadable)
 }
 
-// fault sends a signal some time after the redirect has begun or, if that time is not positive,
+// fault sends a signal some time after the reassignment or, if that time is not positive,
 // after the broker has dropped its first log.
 func fault(l *lab, name string, signal syscall.Signal, after time.Duration) {
 	moved := topics(name, 1, 2)
 	stop := l.fill(moved...)
-	pending := l.pending(moved...)
-	l.add(moved...)
-	p := l.rebuild("--json", "--keep-waiting")
-	l.Must(p.Await(l.Ctx, "Redirecting"))
+	pending := l.pending(moved[1])
+	p := l.redirected()
+	l.limit(slow)
+	l.Must(l.Reassign(l.Ctx, []int32{l.node}, moved...))
 	if after <= 0 {
 		l.awaitDrop(pending)
 	}
@@ -66,26 +64,6 @@ func fault(l *lab, name string, signal syscall.Signal, after time.Duration) {
 	l.T.Logf("direct after %s", time.Since(began).Round(100*time.Millisecond))
 
 	l.limit(0)
-	if failed := l.awaitSyncOrFailure(0, moved); len(failed) > 0 {
-		l.T.Logf("the broker has stopped fetching %v", failed)
-		if signal == syscall.SIGINT {
-			l.T.Error("that must not happen after Ctrl-C")
-		}
-		report, err := l.Tiergate(l.node, "replicas", "-b", l.Node(1).Address(), "--json")
-		l.Must(err)
-		report.Wait(l.Ctx)
-		for _, f := range failed {
-			if !slices.ContainsFunc(strings.Split(report.Output(), "\n"), func(line string) bool {
-				return strings.Contains(line, fmt.Sprintf(`"topic":%q,"partition":%d,`, f.Topic, f.Partition)) && strings.Contains(line, `"in_sync":false`)
-			}) {
-				l.T.Errorf("tiergate replicas does not list %+v as out of sync", f)
-			}
-		}
-		// A new leader epoch restarts the fetch.
-		for _, leader := range []int32{1, 2} {
-			l.Must(l.Elect(l.Ctx, leader, rebuildlab.Names(moved...)...))
-		}
-	}
 	if signal == syscall.SIGSTOP {
 		l.Must(l.AwaitISR(l.Ctx, l.node, rebuildlab.Names(moved...)...))
 		p.Signal(syscall.SIGCONT)
@@ -127,41 +105,14 @@ func (l *lab) direct(leader int32) bool {
 	return false
 }
 
-// awaitSyncOrFailure waits until each replica is in sync, or the broker has logged that it no longer fetches it.
-// from is a length of that log.
-func (l *lab) awaitSyncOrFailure(from int, topics []rebuildlab.Topic) (failed []rebuildlab.Partition) {
-	l.awaitTrue("replicas that are in sync, or have failed", func() bool {
-		failed = nil
-		log, err := os.ReadFile(l.Node(l.node).LogPath())
-		l.Must(err)
-		described, err := l.Admin().Metadata(l.Ctx, rebuildlab.Names(topics...)...)
-		l.Must(err)
-		for _, t := range described.Topics {
-			for _, p := range t.Partitions {
-				switch {
-				case slices.Contains(p.ISR, l.node):
-				case strings.Contains(string(log[from:]), fmt.Sprintf("Offset mismatch for partition %s-%d:", t.Topic, p.Partition)):
-					failed = append(failed, rebuildlab.Partition{Topic: t.Topic, Partition: p.Partition})
-				default:
-					return false
-				}
-			}
-		}
-		return true
-	})
-	return failed
-}
-
 // stoppedUnreadable leaves replicas behind that cannot be built with or without tiergate.
 func stoppedUnreadable(l *lab) {
 	remote := topics("stopped", 1, 2)[1]
 	stop := l.fill(remote)
 	l.Must(l.DisconnectRemote(l.node))
-	p := l.rebuild("--json", "--keep-waiting")
-	l.Must(p.Await(l.Ctx, "Redirecting"))
-	l.awaitTrue("no direct connection", func() bool { return !l.direct(1) && !l.direct(2) })
+	p := l.redirected()
 	l.Must(l.Reassign(l.Ctx, []int32{l.node}, remote))
-	l.Must(p.Await(l.Ctx, "could not read the leader epochs"))
+	l.Must(p.Await(l.Ctx, "from remote storage in time"))
 	p.Signal(syscall.SIGINT)
 	l.ends(p, 2)
 	if r := l.result(p); len(r.InDoubt) == 0 || len(r.Skipped) > 0 {

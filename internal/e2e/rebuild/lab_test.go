@@ -223,6 +223,15 @@ func (l *lab) stepIn(flags ...string) *cluster.Command {
 	return p
 }
 
+// redirected is stepIn for a cluster without bystanders.
+func (l *lab) redirected() *cluster.Command {
+	l.T.Helper()
+	p := l.rebuild("--json", "--keep-waiting")
+	l.Must(p.Await(l.Ctx, "Redirecting"))
+	l.awaitTrue("no direct connection", func() bool { return !l.direct(1) && !l.direct(2) })
+	return p
+}
+
 // stepOut sends one Ctrl-C.
 func (l *lab) stepOut(p *cluster.Command, codes ...int) rebuildlab.Result {
 	l.T.Helper()
@@ -268,8 +277,13 @@ func (l *lab) compare(what string, test func(l *lab, name string, with bool)) {
 	})
 }
 
-// small returns a topic of the nodes 1 and 2 that is wholly local, with two segments to skip.
+// small returns a topic of the nodes 1 and 2 with one segment that is only remote, and two to skip.
 func small(name string, partitions int) rebuildlab.Topic {
+	return rebuildlab.Topic{Name: name, Partitions: partitions, Replicas: []int32{1, 2}, Bytes: 3*mib + mib/8, LocalBytes: 2 * mib}
+}
+
+// allLocal returns a topic of the nodes 1 and 2 that is wholly local, with two segments uploaded.
+func allLocal(name string, partitions int) rebuildlab.Topic {
 	return rebuildlab.Topic{Name: name, Partitions: partitions, Replicas: []int32{1, 2}, Bytes: 2*mib + mib/8}
 }
 

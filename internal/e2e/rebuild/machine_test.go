@@ -108,7 +108,7 @@ func noBackoff(l *lab, name string, with bool) {
 		p = l.stepIn()
 	}
 	if l.move(moved...); with {
-		l.skips(l.stepOut(p, 0), 6)
+		l.skips(l.stepOut(p, 0), 3)
 	}
 	stop()
 	l.finish(func() {}, moved...)
@@ -227,7 +227,7 @@ func renewedKey(l *lab, _ string, with bool) {
 
 // brokerLacksRights gives the broker a principal that may replicate, and nothing else. tiergate's client has all rights.
 func brokerLacksRights(l *lab) {
-	moved := small("denied", 2)
+	moved := allLocal("denied", 2)
 	l.ready(moved)
 	_, err := l.Admin().CreateACLs(l.Ctx, kadm.NewACLs().Clusters().Allow("User:CN=limited").AllowHosts("*").Operations(kadm.OpClusterAction).ResourcePatternType(kadm.ACLPatternLiteral))
 	l.Must(err)

@@ -98,9 +98,10 @@ func wiped(l *lab) {
 	every := slices.Concat(skipping, copied)
 	stop := l.fill(every...)
 	l.Must(l.WipeDisk(l.Ctx, l.node, rebuildlab.Names(every...)...))
-	pending := l.pending(skipping...)
+	l.pending(every...)
+	pending := l.pending(skipping[1])
 	flags := []string{"--json", "-b", l.ReplicationAddress(1), "--exclude-topic", "copied-r*"}
-	want := map[string]string{"wiped-local": "", "wiped-remote": "", "copied-local": "unclean_election", "copied-remote": "not_chosen", "__remote_log_metadata": "not_tiered"}
+	want := map[string]string{"wiped-local": "copying", "wiped-remote": "", "copied-local": "unclean_election", "copied-remote": "not_chosen", "__remote_log_metadata": "not_tiered"}
 
 	plan := l.started(l.Start(l.node, slices.Concat(
 		[]string{"setpriv", "--bounding-set=-all", stand.Binary(), "rebuild", l.Node(l.node).PropertiesPath(), "--dry-run"}, l.Flags, flags)...))
@@ -129,25 +130,26 @@ func wiped(l *lab) {
 			l.T.Errorf("%+v, want the reason %q", c, want[c.Topic])
 		}
 	}
-	if log, err := l.LocalLog(l.node, "copied-local", 0); err != nil || log.Start != 0 || len(r.NotSkipped) != 3 || r.End != "complete" {
-		l.T.Errorf("copied-local-0 begins at %d (%v), want 0, and three partitions that did not skip in %+v", log.Start, err, r)
+	if log, err := l.LocalLog(l.node, "copied-local", 0); err != nil || log.Start != 0 || len(r.NotSkipped) != 6 || r.End != "complete" {
+		l.T.Errorf("copied-local-0 begins at %d (%v), want 0, and six partitions that did not skip in %+v", log.Start, err, r)
 	}
 	l.finish(stop, every...)
 }
 
-// reassignment starts tiergate in the middle of a copy, with nothing but the broker's file.
+// reassignment starts tiergate in the middle of a copy, with nothing but the broker's file. Only the topic that comes later skips.
 func reassignment(l *lab) {
 	moved := topics("moved", 1, 2)
 	stop := l.fill(moved...)
-	pending := l.pending(moved...)
-	l.add(moved...)
+	l.pending(moved[0])
+	pending := l.pending(moved[1])
+	l.add(moved[0])
 	var p *cluster.Command
 	if len(l.Flags) > 0 {
 		p = l.rebuild("--json", "--keep-waiting")
 	} else {
 		p = l.fromContainer("--json", "--keep-waiting")
 	}
-	l.Must(p.Await(l.Ctx, "Redirecting"))
+	l.Must(p.Await(l.Ctx, " --replace"))
 
 	if len(l.Flags) > 0 {
 		// This process has the broker's user, and must get the leader's certificate, not one of the issuer.
@@ -165,7 +167,9 @@ func reassignment(l *lab) {
 		l.T.Errorf("a second run: exit code %d (%v)", code, err)
 	}
 
-	l.Must(l.AwaitISR(l.Ctx, l.node, rebuildlab.Names(moved...)...))
+	l.limit(0)
+	l.awaitTrue("no direct connection", func() bool { return !l.direct(1) && !l.direct(2) })
+	l.move(moved[1])
 	l.Must(p.Await(l.Ctx, `"replicas":7,"in_sync":7`))
 	if !p.Running() {
 		l.T.Fatal("it has ended despite --keep-waiting")
@@ -206,20 +210,20 @@ func newBroker(l *lab) {
 	l.Must(l.AwaitISR(l.Ctx, 2, rebuildlab.Names(moved...)...))
 	l.pending(moved...)
 	l.Must(l.Reassign(l.Ctx, []int32{l.node}, moved...))
-	if l.ends(p, 0); !strings.Contains(p.Output(), "6 partitions skipped") {
-		l.T.Error("want 6 partitions that have skipped")
+	if l.ends(p, 0); !strings.Contains(p.Output(), "3 partitions skipped") {
+		l.T.Error("want 3 partitions that have skipped")
 	}
 	l.finish(stop, moved...)
 }
 
-// unreadable lets the broker find nothing in remote storage. Only one replica tries, and all get in sync.
+// unreadable lets the broker find nothing in remote storage. Its leaders have every record, so all replicas get in sync.
 func unreadable(l *lab) {
 	local := topics("unreadable", 1, 2)[0]
 	stop := l.fill(local)
 	l.Must(l.DisconnectRemote(l.node))
 	l.add(local)
 	p := l.rebuild("--json")
-	l.Must(p.Await(l.Ctx, "could not read the leader epochs"))
+	l.Must(p.Await(l.Ctx, " --replace"))
 	l.limit(0)
 	l.ends(p, 0)
 	if r := l.result(p); len(r.Skipped) > 0 || len(r.NotSkipped) != 3 {

@@ -23,7 +23,7 @@ func TestThousandPartitions(t *testing.T) {
 	l := launch(t, rebuildlab.Options{Version: kafka.Kafka41, HeapMiB: 1024, Properties: map[string]string{
 		"remote.log.manager.task.interval.ms": "5000", "log.retention.check.interval.ms": "5000",
 	}})
-	many := rebuildlab.Topic{Name: "many", Partitions: 1000, Replicas: []int32{1, 2}, Bytes: 2*mib + mib/8}
+	many := small("many", 1000)
 	other := rebuildlab.Topic{Name: "other", Partitions: 6, Replicas: []int32{1, 2, 3}}
 	stop := l.fill(many, other)
 	pending := l.pending(many)

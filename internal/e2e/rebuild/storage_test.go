@@ -10,7 +10,6 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -38,7 +37,7 @@ func TestStorage(t *testing.T) {
 	l.run("many partitions", func(l *lab) {
 		many := small("many", 100)
 		l.ready(many)
-		l.compare("slow", func(l *lab, _ string, with bool) { slowStorage(l, many, with) })
+		l.run("slow", func(l *lab) { slowStorage(l, many) })
 		l.run("Ctrl-C", func(l *lab) { interrupted(l, many) })
 		l.move(many)
 		l.finish(func() {}, many)
@@ -79,75 +78,59 @@ func (l *lab) remove(topics ...rebuildlab.Topic) {
 	l.pending(topics...)
 }
 
-func slowStorage(l *lab, many rebuildlab.Topic, with bool) {
+// slowStorage has no twin, since Kafka alone makes all downloads in one go, and the bystanders wait for them.
+func slowStorage(l *lab, many rebuildlab.Topic) {
 	l.storage(cluster.CopyFault{Delay: 300 * time.Millisecond})
-	var p *cluster.Command
-	if with {
-		p = l.stepIn()
-	}
+	p := l.stepIn()
 	stop := l.unharmed()
 	l.move(many)
-	if stop(); with {
-		l.storage(cluster.CopyFault{})
-		l.skips(l.stepOut(p, 0), many.Partitions*9/10)
-	}
+	stop()
+	l.storage(cluster.CopyFault{})
+	l.skips(l.stepOut(p, 0), many.Partitions*9/10)
 	l.remove(many)
 }
 
 // interrupted sends one Ctrl-C while replicas skip.
 func interrupted(l *lab, many rebuildlab.Topic) {
 	l.storage(cluster.CopyFault{Delay: 400 * time.Millisecond})
-	p, before, logged := l.stepIn(), l.downloads(), l.logLength()
+	p, before := l.stepIn(), l.downloads()
 	stop := l.unharmed()
 	l.Must(l.Reassign(l.Ctx, []int32{l.node}, many))
 	l.awaitTrue("some skips", func() bool { return l.downloads() > before+12 })
-	r := l.stepOut(p, 0, 3)
-	stopped := l.awaitSyncOrFailure(logged, []rebuildlab.Topic{many})
-	if l.T.Logf("%d skipped, %d in doubt, %d stopped", len(r.Skipped), len(r.InDoubt), len(stopped)); len(stopped) > 0 {
-		l.T.Errorf("the broker has stopped fetching %v", stopped)
-	}
+	p.Signal(syscall.SIGINT)
+	l.storage(cluster.CopyFault{}) // Kafka's own downloads follow, which nobody spaces out.
+	l.ends(p, 0, 2, 3)
+	r := l.result(p)
+	l.T.Logf("%d skipped, %d in doubt", len(r.Skipped), len(r.InDoubt))
+	l.Must(l.AwaitISR(l.Ctx, l.node, many.Name))
 	stop()
 }
 
-func (l *lab) logLength() int {
-	l.T.Helper()
-	info, err := os.Stat(l.Node(l.node).LogPath())
-	l.Must(err)
-	return int(info.Size())
-}
-
-// silentStorage lets each download after the first skip fail after 10 s, as a plug-in's timeout does.
+// silentStorage lets each download fail after 10 s, as a plug-in's timeout does. The leaders have every record, so there is none.
 func silentStorage(l *lab, name string, with bool) {
-	moved, silent := small(name, 8), cluster.CopyFault{Delay: 10 * time.Second, Fails: true}
+	moved := allLocal(name, 8)
 	l.ready(moved)
-	if !with {
-		l.storage(silent)
-		stop := l.unharmed()
-		l.move(moved)
-		stop()
-		l.drop(moved)
-		return
+	var p *cluster.Command
+	if with {
+		p = l.stepIn()
 	}
-	l.storage(cluster.CopyFault{Delay: 300 * time.Millisecond})
-	p, before := l.stepIn(), l.downloads()
-	stop := l.unharmed()
-	l.Must(l.Reassign(l.Ctx, []int32{l.node}, moved))
-	l.Must(p.Await(l.Ctx, " has skipped"))
-	l.storage(silent)
-	l.Must(l.AwaitISR(l.Ctx, l.node, name))
-	stop()
-	l.T.Logf("%d downloads", l.downloads()-before)
+	l.storage(cluster.CopyFault{Delay: 10 * time.Second, Fails: true})
+	before, stop := l.downloads(), l.unharmed()
+	l.move(moved)
+	if stop(); l.downloads() > before {
+		l.T.Errorf("%d downloads, want none", l.downloads()-before)
+	}
 	l.storage(cluster.CopyFault{})
-	// A download that began during the fault would make tiergate's last read fail, and rightly so.
-	time.Sleep(silent.Delay) //nolint:forbidigo // The delayed downloads must end first.
-	l.skips(l.stepOut(p, 0), 1)
+	if with {
+		l.stepOut(p, 0)
+	}
 	l.finish(func() {}, moved)
 }
 
 // kinds returns ready topics whose leader's local log begins at 0, at a log start above that, and above the log start.
 func (l *lab) kinds(name string) []rebuildlab.Topic {
 	l.T.Helper()
-	all := []rebuildlab.Topic{small(name+"-from-zero", 1), small(name+"-trimmed", 1), small(name+"-remote", 1)}
+	all := []rebuildlab.Topic{allLocal(name+"-from-zero", 1), allLocal(name+"-trimmed", 1), small(name+"-remote", 1)}
 	all[1].Bytes, all[1].Replicas = 3*mib+mib/8, []int32{2, 1}
 	all[2].Bytes, all[2].LocalBytes = 5*mib+mib/8, 3*mib
 	l.ready(all...)
@@ -155,15 +138,15 @@ func (l *lab) kinds(name string) []rebuildlab.Topic {
 	return all
 }
 
-// killsAndFreezes sends each signal during one of the six downloads of three skips, or just after it. Only a
-// replica whose leader has offset 0 may stop.
+// killsAndFreezes sends each signal during one of the six downloads of three skips, or just after it.
 func killsAndFreezes(l *lab) {
 	const delay = 200 * time.Millisecond
-	moved, counts := l.kinds("kills"), map[string]int{}
+	moved := []rebuildlab.Topic{small("kills", 3)}
+	l.ready(moved...)
 	l.storage(cluster.CopyFault{Delay: delay})
 	for i := range *kills {
 		signal := []syscall.Signal{syscall.SIGKILL, syscall.SIGSTOP}[i%2]
-		p, nth, logged := l.stepIn(), l.downloads()+1+i/2%6, l.logLength()
+		p, nth := l.stepIn(), l.downloads()+1+i/2%6
 		l.Must(l.Reassign(l.Ctx, []int32{l.node}, moved...))
 		//nolint:forbidigo // kafka.Poll is too slow to catch the moment.
 		for deadline := time.Now().Add(time.Minute); l.downloads() < nth; time.Sleep(time.Millisecond) {
@@ -173,14 +156,8 @@ func killsAndFreezes(l *lab) {
 		}
 		time.Sleep(rand.N(delay + 30*time.Millisecond)) //nolint:forbidigo // The fault comes at a random moment.
 		p.Signal(signal)
-		stopped := l.awaitSyncOrFailure(logged, moved)
+		l.Must(l.AwaitISR(l.Ctx, l.node, rebuildlab.Names(moved...)...))
 		p.Kill()
-		for _, s := range stopped {
-			if counts[fmt.Sprint(signal, " ", s.Topic)]++; s.Topic != moved[0].Name {
-				l.T.Errorf("%s: the broker has stopped fetching %s", signal, s.Topic)
-			}
-		}
-		l.T.Logf("%d signals; stopped replicas: %v", i+1, counts)
 		l.intact()
 		l.remove(moved...)
 	}
@@ -235,7 +212,7 @@ func draw(seed uint64, moved []rebuildlab.Topic) (events []event) {
 }
 
 // randomHistories move tiered topics and a plain one while they are written, and faults come. No write may fail, no
-// replica be damaged, and no record be lost. A replica may stop only after a kill, a freeze or a failed run.
+// replica be damaged, and no record be lost.
 func randomHistories(l *lab) {
 	tiered := l.kinds("history")
 	plain := rebuildlab.Topic{Name: "history-plain", Partitions: 1, Replicas: []int32{1, 2}, Configs: map[string]string{"remote.storage.enable": "false"}}
@@ -263,30 +240,22 @@ func history(l *lab, events []event, moved []rebuildlab.Topic, with bool) {
 		p = l.stepIn()
 	}
 	l.storage(cluster.CopyFault{Delay: 200 * time.Millisecond})
-	stop, logged := l.unharmed(), l.logLength()
+	stop := l.unharmed()
 	l.Must(l.Reassign(l.Ctx, []int32{l.node}, moved...))
-	began, mayStop := time.Now(), false
+	began := time.Now()
 	for _, e := range events {
 		time.Sleep(time.Until(began.Add(e.after))) //nolint:forbidigo // The events follow a schedule.
 		l.T.Log(e.after, e.name)
 		e.do(l, p)
-		mayStop = mayStop || slices.Contains([]string{syscall.SIGKILL.String(), syscall.SIGSTOP.String(), "firewall"}, e.name)
 	}
 	time.Sleep(time.Until(began.Add(5 * time.Second))) //nolint:forbidigo // The storage stays slow for a fixed time.
 	l.storage(cluster.CopyFault{})
-	stopped := l.awaitSyncOrFailure(logged, moved)
-	if len(stopped) > 0 {
-		if l.T.Logf("the broker has stopped fetching %v", stopped); !with || !mayStop {
-			l.T.Fail()
-		}
-	}
+	l.Must(l.AwaitISR(l.Ctx, l.node, rebuildlab.Names(moved...)...))
 	if stop(); with {
 		p.Signal(syscall.SIGINT)
 		p.Signal(syscall.SIGCONT)
 		code, err := p.Wait(l.Ctx)
 		l.Must(err)
-		if l.T.Logf("exit code %d", code); code == 0 && len(stopped) > 0 {
-			l.T.Error("that is a false all-clear")
-		}
+		l.T.Logf("exit code %d", code)
 	}
 }

@@ -54,17 +54,18 @@ func unreadableRecords(l *lab) {
 }
 
 func twoNewReplicas(l *lab) {
-	moved := rebuildlab.Topic{Name: "two", Partitions: 1, Replicas: []int32{1}, Bytes: 30*mib + mib/4, Configs: map[string]string{"min.insync.replicas": "1"}}
+	moved := rebuildlab.Topic{Name: "two", Partitions: 1, Replicas: []int32{1}, Bytes: 30*mib + mib/4, LocalBytes: 28 * mib}
+	moved.Configs = map[string]string{"min.insync.replicas": "1"}
 	l.ready(moved)
 	l.Must(l.Host(2).Limit(slow))
 	l.limit(2 * slow)
-	l.Must(l.Reassign(l.Ctx, []int32{2, l.node}, moved))
+	l.Must(l.Reassign(l.Ctx, []int32{2}, moved))
 	l.awaitTrue("records at node 2", func() bool { log, _ := l.LocalLog(2, moved.Name, 0); return log.Bytes > 0 })
-	p := l.rebuild("--verbose")
-	l.Must(p.Await(l.Ctx, "lagging_replica"))
+	p := l.stepIn()
+	l.Must(l.Reassign(l.Ctx, []int32{2, l.node}, moved))
+	l.Must(l.AwaitISR(l.Ctx, l.node, moved.Name))
 	l.limit(0)
-	l.ends(p, 0)
-	l.says(p, "start tiergate on each broker before the reassignment", "use --keep-waiting")
+	l.reasons(l.stepOut(p, 0), moved, "lagging_replica")
 	l.Must(l.Host(2).Limit(0))
 	l.drop(moved)
 }
@@ -81,7 +82,7 @@ func otherLogFolders(l *lab) {
 }
 
 func wholeAnyway(l *lab) {
-	whole := small("whole", 2)
+	whole := allLocal("whole", 2)
 	whole.Replicas = []int32{1, 2, 3}
 	l.ready(whole)
 	var p *cluster.Command
@@ -95,7 +96,7 @@ func wholeAnyway(l *lab) {
 }
 
 func onlyReplica(l *lab) {
-	only := small("only", 1)
+	only := allLocal("only", 1)
 	only.Replicas, only.Configs = []int32{l.node}, map[string]string{"min.insync.replicas": "1"}
 	l.ready(only)
 	l.Must(l.WipeDisk(l.Ctx, l.node, rebuildlab.Names(bystanders...)...))
@@ -116,7 +117,7 @@ func failedLogFolder(l *lab) {
 		l.Must(n.SetProperty("log.dirs", n.DataDir()+","+second))
 		l.Must(n.Wipe(l.Ctx))
 	})
-	spread := small("spread", 2)
+	spread := allLocal("spread", 2)
 	spread.Replicas = []int32{1, 2, 3}
 	l.ready(spread)
 	l.Must(l.AwaitISR(l.Ctx, l.node, rebuildlab.Names(bystanders...)...))

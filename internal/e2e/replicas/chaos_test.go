@@ -261,7 +261,7 @@ func (c *chaos) unclean(id int32) {
 		}
 		c.configure(c.all[0].topic, "local.retention.ms", "1")
 		c.pause(2 * time.Second)
-		c.configure(c.all[0].topic, "local.retention.ms", "-2")
+		c.configure(c.all[0].topic, "local.retention.ms", cluster.LongLocalRetention)
 	}
 	c.addReplicas()
 	for _, other := range others {

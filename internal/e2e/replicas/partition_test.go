@@ -85,6 +85,7 @@ func (c *lab) createTopic(name string, partitions int32, segment int, replicas .
 	}
 	configs := map[string]string{
 		"remote.storage.enable": "true", "retention.ms": "-1", size: strconv.Itoa(segment), "segment.index.bytes": "4096",
+		"local.retention.ms": cluster.LongLocalRetention,
 	}
 	topic := cluster.Topic{Name: name, Replicas: slices.Repeat([][]int32{replicas}, int(partitions)), Configs: configs}
 	c.Must(cluster.Create(c.Ctx, c.client, topic))
@@ -191,7 +192,7 @@ func (c *lab) deleteLocally(all []*partition, replicas ...int32) {
 	for _, id := range replicas {
 		each(c, all, func(p *partition) error { return c.reaches(id, p, codec.EarliestLocalTimestamp, p.end) })
 	}
-	c.configure(all[0].topic, "local.retention.ms", "-2")
+	c.configure(all[0].topic, "local.retention.ms", cluster.LongLocalRetention)
 }
 
 // awaitUploads waits until all segments but the active one are uploaded, and returns the active

@@ -48,19 +48,22 @@ func TestSASLOverTLS(t *testing.T) {
 	// Kafka itself needs the first two: CLUSTER_ACTION to replicate, and DESCRIBE for ListOffsets.
 	c.Must(security.AllowCluster(c.Ctx, c.Kafka(), "broker", kadm.OpClusterAction))
 	c.Must(security.Allow(c.Ctx, c.Kafka(), "broker", "*", kadm.OpDescribe))
-	c.Must(security.Allow(c.Ctx, c.Kafka(), "broker", "readable", kadm.OpRead))
+	c.Must(security.Allow(c.Ctx, c.Kafka(), "broker", "readable", kadm.OpRead, kadm.OpDescribeConfigs))
+	c.Must(security.Allow(c.Ctx, c.Kafka(), "broker", "unreadable", kadm.OpDescribeConfigs))
+	c.Must(security.Allow(c.Ctx, c.Kafka(), "broker", "no-config", kadm.OpRead))
 
-	readable, unreadable := c.partlyLocal("readable", 1), c.partlyLocal("unreadable", 1)
-	for _, p := range []*partition{readable, unreadable} {
+	readable, unreadable, noConfig := c.partlyLocal("readable", 1), c.partlyLocal("unreadable", 1), c.partlyLocal("no-config", 1)
+	for _, p := range []*partition{readable, unreadable, noConfig} {
 		c.addFollower(p)
 		c.fill(p, 10, smallBatch, smallRecord)
 		c.awaitUploads(p)
 	}
 	c.rebuild(2, []*partition{readable})
 	c.wantDecision(readable, 2, "skipped", 130)
-	c.wantLogged(1, readable, "copying may be disabled")
+	c.wantDecision(noConfig, 2, "config_denied", 40)
+	c.wantLogged(1, noConfig, "grant DESCRIBE_CONFIGS")
 	c.wantDecision(unreadable, 2, "denied", 40)
-	for _, p := range []*partition{readable, unreadable} {
+	for _, p := range []*partition{readable, unreadable, noConfig} {
 		c.elect([]*partition{p}, 2)
 		c.wantRecords(p)
 	}

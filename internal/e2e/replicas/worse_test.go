@@ -65,6 +65,7 @@ func launchPair(t *testing.T) *pair {
 	c.Must(security.AllowCluster(c.Ctx, c.Kafka(), "broker", kadm.OpClusterAction))
 	c.Must(security.Allow(c.Ctx, c.Kafka(), "broker", granted, brokerRights...))
 	c.Must(security.Allow(c.Ctx, c.Kafka(), "tiergate", granted, kadm.OpDescribe))
+	c.Must(security.Allow(c.Ctx, c.Kafka(), "tiergate", codec.RemoteLogMetadata, kadm.OpDescribe))
 	return c
 }
 

@@ -111,6 +111,7 @@ func (l *lab) tiergate(args ...string) kafka.Result {
 func (l *lab) createTopic(topic string, replicas ...int32) {
 	l.Must(l.CreateAssigned(l.Ctx, topic, 1, replicas, map[string]string{
 		"remote.storage.enable": "true", "retention.ms": "-1", "segment.bytes": fmt.Sprint(segmentBytes), "segment.index.bytes": "4096",
+		"local.retention.ms": cluster.LongLocalRetention,
 	}))
 }
 

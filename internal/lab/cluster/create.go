@@ -14,6 +14,10 @@ import (
 	"tiergate/loadtest/kafka"
 )
 
+// LongLocalRetention is a local.retention.ms or local.retention.bytes that no test reaches. With it, a topic without
+// a retention keeps its records locally, and its replicas may still skip.
+const LongLocalRetention = "1000000000000"
+
 // Topic is a topic to create.
 type Topic struct {
 	Name string

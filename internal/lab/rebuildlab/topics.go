@@ -74,7 +74,10 @@ func (l *Lab) Fill(ctx context.Context, topics ...Topic) error {
 func (l *Lab) create(ctx context.Context, t Topic) error {
 	configs := map[string]string{
 		"remote.storage.enable": "true", "min.insync.replicas": "2", "segment.index.bytes": "65536",
-		"segment.bytes": strconv.Itoa(cmp.Or(t.SegmentBytes, 1<<20)), "local.retention.bytes": strconv.Itoa(cmp.Or(t.LocalBytes, -2)),
+		"segment.bytes": strconv.Itoa(cmp.Or(t.SegmentBytes, 1<<20)), "local.retention.bytes": cluster.LongLocalRetention,
+	}
+	if t.LocalBytes > 0 {
+		configs["local.retention.bytes"] = strconv.Itoa(t.LocalBytes)
 	}
 	maps.Copy(configs, t.Configs)
 	topic := cluster.Topic{Name: t.Name, Configs: configs}

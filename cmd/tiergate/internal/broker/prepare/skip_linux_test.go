@@ -73,7 +73,7 @@ func TestTheMetadataMustSurvive(t *testing.T) {
 				s.logs[lookup.Partition{Topic: codec.RemoteLogMetadata, Index: i}] = &simLog{leader: 1, replicas: others, isr: others}
 			}
 			own := lookup.Partition{Topic: codec.RemoteLogMetadata, Index: tiered.MetadataPartition(s.topicID, 0, partitions)}
-			s.logs[own] = describing(uploads(s.simLog, 50, 200, 400)...)
+			s.logs[own] = describing(uploads(0, s.simLog, 50, 200, 400)...)
 			s.logs[own].leader, s.logs[own].replicas, s.logs[own].isr = leader, replicas, isr
 		}
 	}
@@ -106,11 +106,12 @@ func TestTheMetadataMustSurvive(t *testing.T) {
 	})
 }
 
-// uploads returns the records of finished segments of orders-0, from each bound to the next, with the epochs of a log.
-func uploads(l *simLog, bounds ...int64) (records [][]byte) {
+// uploads returns the records of finished segments of a partition, from each bound to the next, with the epochs of a log.
+func uploads(partition int32, l *simLog, bounds ...int64) (records [][]byte) {
 	for i, start := range bounds[:len(bounds)-1] {
 		segment := remoteSegment(0, start, bounds[i+1]-1, l.epochAt(start))
-		binary.BigEndian.PutUint64(segment.ID[:], uint64(start))
+		segment.TopicID, segment.Partition = l.topicID, partition
+		binary.BigEndian.PutUint64(segment.ID[8:], uint64(start+1))
 		for _, e := range l.epochs {
 			if e.Offset > start && e.Offset <= segment.End {
 				segment.Epochs = append(segment.Epochs, tierlog.EpochStart(e))
@@ -125,6 +126,17 @@ func uploads(l *simLog, bounds ...int64) (records [][]byte) {
 func describing(records ...[]byte) *simLog {
 	both := []int32{1, 2}
 	return &simLog{leader: 1, replicas: both, isr: both, end: int64(len(records)), record: func(offset int64) []byte { return records[offset] }}
+}
+
+// describesUploads gives the metadata topic of one partition a segment for all that each leader has uploaded.
+func (s *scene) describesUploads() {
+	var records [][]byte
+	for p, l := range s.logs {
+		if p.Topic != codec.RemoteLogMetadata {
+			records = append(records, uploads(p.Index, l, l.start, l.pending)...)
+		}
+	}
+	s.logs[lookup.Partition{Topic: codec.RemoteLogMetadata}] = describing(records...)
 }
 
 func TestTheLocalRetentionMustBeShorter(t *testing.T) {
@@ -152,27 +164,27 @@ func TestRemoteStorageMustHaveWhatIsSkipped(t *testing.T) {
 		}
 	}
 	replaces := func(s *scene) { s.hasLog(120); s.Replace = true }
-	whole, middle := uploads(usual, 50, 100, 300, 400), remoteSegment(9, 100, 299, 1)
+	whole, middle := uploads(0, usual, 50, 100, 300, 400), remoteSegment(9, 100, 299, 1)
 	own := middle
 	own.Epochs = []tierlog.EpochStart{{Epoch: 1, Offset: 100}, {Epoch: 4, Offset: 200}}
 	around := func(records ...[]byte) func(*scene) {
-		return has(uploads(usual, 50, 100), records, uploads(usual, 300, 400))
+		return has(uploads(0, usual, 50, 100), records, uploads(0, usual, 300, 400))
 	}
 	finished, deleting := own.Update(tierlog.CopySegmentFinished), own.Update(tierlog.DeleteSegmentStarted)
 	const lacks = `"not_in_remote_storage"`
 	runSkipCases(t, map[string]skipCase{
 		"all of it":                      {around(own.Record(), finished), "", atX},
-		"segments that overlap":          {has(uploads(usual, 50, 250), uploads(usual, 150, 450)), "", atX},
+		"segments that overlap":          {has(uploads(0, usual, 50, 250), uploads(0, usual, 150, 450)), "", atX},
 		"nothing":                        {has(), lacks, ""},
-		"only the last upload":           {has(uploads(usual, 300, 400)), lacks, ""},
-		"not the last offset":            {has(uploads(usual, 50, 399)), lacks, ""},
-		"a gap of one offset":            {has(uploads(usual, 50, 250), uploads(usual, 251, 400)), lacks, ""},
+		"only the last upload":           {has(uploads(0, usual, 300, 400)), lacks, ""},
+		"not the last offset":            {has(uploads(0, usual, 50, 399)), lacks, ""},
+		"a gap of one offset":            {has(uploads(0, usual, 50, 250), uploads(0, usual, 251, 400)), lacks, ""},
 		"a copy has not finished":        {around(own.Record()), lacks, ""},
 		"a segment is being deleted":     {around(own.Record(), finished, deleting), lacks, ""},
 		"a segment of another history":   {around(middle.Record(), finished), lacks, ""},
-		"a gap above the kept start":     {and(has(uploads(usual, 50, 300)), func(s *scene) { s.KeepLocal.bytes = 200 << 20 }), "", "300: 1 50, 4 200"},
-		"a gap that Kafka does not copy": {has(uploads(usual, 100, 400)), "", atX},
-		"a gap below a replaced log":     {and(has(uploads(usual, 100, 400)), replaces), lacks, "120: "},
+		"a gap above the kept start":     {and(has(uploads(0, usual, 50, 300)), func(s *scene) { s.KeepLocal.bytes = 200 << 20 }), "", "300: 1 50, 4 200"},
+		"a gap that Kafka does not copy": {has(uploads(0, usual, 100, 400)), "", atX},
+		"a gap below a replaced log":     {and(has(uploads(0, usual, 100, 400)), replaces), lacks, "120: "},
 		"no gap below a replaced log":    {and(has(whole), replaces), "", atX},
 		"the topic may not be read":      {and(has(whole), fetchFails(kerr.TopicAuthorizationFailed.Code)), `"metadata_denied"`, ""},
 		"a record cannot be read":        {has(whole, [][]byte{{9}}), `"metadata_unread"`, ""},

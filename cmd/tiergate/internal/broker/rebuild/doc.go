@@ -30,7 +30,7 @@
 //     an hour.
 //   - If a replica that is skipping or waiting to skip makes no progress for 15 s, and no other completes a skip, it is
 //     left to Kafka for 15 s. If there is still no progress 5 s later, the redirect ends. A replica that has dropped
-//     its log gets a minute.
+//     its log gets a minute, and those that wait for the first skip get 5 minutes.
 //   - If an in-sync replica is behind for 10 s, the redirect ends, whatever the cause. It stays during a download,
 //     because its end would not free the fetcher.
 //   - The redirect also ends if an in-sync replica returns no offsets for 20 s, if the broker dials a leader for 3 s

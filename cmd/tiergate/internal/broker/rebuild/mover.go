@@ -21,9 +21,11 @@ import (
 )
 
 const (
-	// proofPatience is how long other replicas wait for the first skip. They are copied afterwards,
-	// and skip once it has succeeded.
-	proofPatience = 30 * time.Second
+	// startPatience is how long replicas wait for the broker to be listed.
+	startPatience = 30 * time.Second
+	// proofPatience is how long other replicas wait for the first skip. Kafka builds them afterwards, which ends their chance.
+	// A broker that has just started can build none until it has read the metadata of remote segments, which can take minutes.
+	proofPatience = 5 * time.Minute
 	// maxRefusals is how many first skips may be unsafe before the others stop waiting.
 	maxRefusals = 5
 	// firstLost is the time without a Fetch after which another replica takes the place of the first.
@@ -190,7 +192,7 @@ func (m *mover) Choose(ctx context.Context, candidates []replica.Candidate) []re
 			h.copied(reasons[i])
 		case late[f.Partition]:
 			// It ends below X, so it is not in sync. One that copies for a reason goes on with that.
-			if f.Downloads() && (h.held || h.why == "") {
+			if h.held || h.why == "" {
 				choices[i] = replica.Wait
 			}
 		case starting:
@@ -241,7 +243,7 @@ func (m *mover) starting(wanted []*policy.Facts) bool {
 	if !wanted[0].Starting {
 		m.startEnd = time.Time{}
 	} else if m.startEnd.IsZero() {
-		m.startEnd = m.now().Add(proofPatience)
+		m.startEnd = m.now().Add(startPatience)
 	}
 	return m.now().Before(m.startEnd)
 }
@@ -347,16 +349,17 @@ func (m *mover) pauseSkips(cause string) {
 	m.note(fmt.Sprintf("%s Nothing skips for %s.", cause, number.Duration(m.pause)))
 }
 
-// letGo leaves replicas to Kafka for a while, and no other waits for the first skip any longer.
+// letGo leaves replicas to Kafka for a while. Those that wait for the first skip have a limit of their own.
 func (m *mover) letGo(replicas []lookup.Partition, d time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var names []string
 	now := m.now()
 	for _, p := range replicas {
-		if h := m.history(p); !now.Before(h.free) {
+		h := m.history(p)
+		awaitsProof := !h.chosen && m.proof != proofGiven && now.Before(m.waitEnd)
+		if !awaitsProof && !now.Before(h.free) {
 			h.free = now.Add(d)
-			m.waitEnd = now
 			names = append(names, p.String())
 			if h.chosen {
 				h.why = policy.NoProgress

@@ -82,8 +82,17 @@ func TestReplicasWaitForTheBrokersStart(t *testing.T) {
 	m := newMoves(t)
 	m.fenced = true
 	m.expect(0, "WWW")
-	m.expect(proofPatience-time.Second, "WWW")
+	m.expect(startPatience-time.Second, "WWW")
 	m.expect(time.Second, "WMW")
+}
+
+// A broker that still reads the metadata of remote segments builds nothing. The others must not be built at L when it is ready.
+func TestOthersWaitWhileTheFirstIsLetGo(t *testing.T) {
+	m := newMoves(t)
+	m.expect(0, "WMW")
+	m.letGo([]lookup.Partition{{Topic: "orders"}, {Topic: "orders", Index: 1}, {Topic: "orders", Index: 2}}, time.Minute)
+	m.expect(time.Second, "WCW")
+	m.expect(firstLost, "MCW")
 }
 
 func TestAnotherReplicaGoesFirst(t *testing.T) {

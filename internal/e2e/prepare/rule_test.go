@@ -1,0 +1,72 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package prepare
+
+import (
+	"context"
+	"fmt"
+	"testing"
+
+	"tiergate/codec"
+	"tiergate/internal/lab/cluster"
+	"tiergate/internal/testkit/stand"
+	"tiergate/loadtest/kafka"
+)
+
+// TestSkipsThatWouldLoseRecords prepares a disk for topics whose records are only on the disks, or will be. Each has a
+// twin that Kafka copies alone. The young topic is the healthy one, which must skip.
+func TestSkipsThatWouldLoseRecords(t *testing.T) {
+	stand.Tier(t, stand.Release)
+	for _, version := range stand.Repeats(kafka.Kafka44, kafka.Kafka39) {
+		t.Run(version, func(t *testing.T) {
+			l := launch(t, version, 2)
+			young := logs()["local"]
+			histories := shapes{
+				"default-retention": func(p *topic) *topic { return young(p.set("local.retention.ms", "-2")) },
+				"off-and-on": func(p *topic) *topic {
+					return young(p).withoutRemoteStorage().set("remote.storage.enable", "true").write(6).uploaded(15)
+				},
+			}
+			prepared, alone := l.build(histories, "", 1, 2), l.build(histories, "alone-", 1, 2)
+			prepared["young"] = young(l.topic("young", 1, 2)).must()
+
+			l.Must(l.WipeDisk(l.Ctx, 2, append(names(prepared), names(alone)...)...))
+			res := l.prepare(2, 0)
+			for name, want := range map[string]string{"default-retention": "full_local_retention", "off-and-on": "not_in_remote_storage"} {
+				prepared[name].start = 0
+				if got := find(res.NotPrepared, name).Reason; got != want {
+					t.Errorf("%s has the reason %q, want %q", name, got, want)
+				}
+			}
+			l.Must(l.Node(2).Start(l.Ctx))
+			l.startsAt(2, res, prepared)
+
+			for _, topics := range []map[string]*topic{prepared, alone} {
+				l.Must(l.AwaitISR(l.Ctx, 2, names(topics)...))
+				topics["default-retention"].withoutRemoteStorage().must()
+				for _, p := range topics {
+					p.elect(2).reaches(codec.LatestTimestamp, p.end).must()
+					got := len(p.read().Committed)
+					if t.Logf("%s: %d of %d records", p.name, got, p.end); got != int(p.end) {
+						t.Fail()
+					}
+				}
+			}
+		})
+	}
+}
+
+// withoutRemoteStorage turns remote storage off, and waits until the leader has deleted the remote segments.
+func (p *topic) withoutRemoteStorage() *topic {
+	return p.do(func() error {
+		return p.l.AlterTopicConfigs(p.l.Ctx, p.name, map[string]string{"remote.storage.enable": "false", "remote.log.delete.on.disable": "true"})
+	}).do(func() error {
+		return cluster.Poll(p.l.Ctx, "the deletion of the remote log", func(context.Context) error {
+			if left := p.remoteSegments(); len(left) > 0 {
+				return fmt.Errorf("%v are left", left)
+			}
+			return nil
+		})
+	}).do(p.l.settle)
+}
