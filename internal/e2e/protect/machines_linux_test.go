@@ -171,7 +171,9 @@ func (m *machines) try(line string) kafka.Result {
 
 // createTiered creates a topic of fullLog records, and waits for their upload.
 func (m *machines) createTiered(name string, overrides map[string]string, replicas ...int32) {
-	configs := map[string]string{"remote.storage.enable": "true", "segment.bytes": "1048576", "retention.ms": "-1"}
+	configs := map[string]string{
+		"remote.storage.enable": "true", "segment.bytes": "1048576", "retention.ms": "-1", "local.retention.ms": cluster.LongLocalRetention,
+	}
 	maps.Copy(configs, overrides)
 	m.Must(m.CreateAssigned(m.Ctx, name, 1, replicas, configs))
 	client := m.producer()

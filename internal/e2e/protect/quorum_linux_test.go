@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/codec"
+	"tiergate/internal/lab/cluster"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
@@ -212,6 +213,7 @@ func (q *quorum) wants(output string, texts ...string) {
 
 func (q *quorum) writeHistory() {
 	configs := map[string]*string{"remote.storage.enable": new("true"), "segment.bytes": new("1048576"), "retention.ms": new("-1")}
+	configs["local.retention.ms"] = new(cluster.LongLocalRetention)
 	q.Await("the topic", func(ctx context.Context) error {
 		_, err := kadm.NewClient(q.client).CreateTopic(ctx, 1, 3, configs, replicated)
 		if errors.Is(err, kerr.TopicAlreadyExists) {

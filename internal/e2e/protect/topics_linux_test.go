@@ -88,7 +88,9 @@ func (c *lab) writeHistory() {
 	client := c.producer()
 	defer client.Close()
 	c.Must(c.eachTopic(func(t topic) error {
-		configs := map[string]string{"remote.storage.enable": "true", "segment.bytes": "1048576", "retention.ms": "-1"}
+		configs := map[string]string{
+			"remote.storage.enable": "true", "segment.bytes": "1048576", "retention.ms": "-1", "local.retention.ms": cluster.LongLocalRetention,
+		}
 		maps.Copy(configs, t.configs)
 		if err := c.CreateAssigned(c.Ctx, t.name, 1, t.replicas, configs); err != nil {
 			return err

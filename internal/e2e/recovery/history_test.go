@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/codec"
+	"tiergate/internal/lab/cluster"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
@@ -171,7 +172,9 @@ func (c *lab) segmentsOf(bytes int) map[string]string {
 	if kafka.AtLeast(c.version, 4, 1) {
 		segmentKey = "internal.segment.bytes"
 	}
-	return map[string]string{segmentKey: strconv.Itoa(bytes), "segment.index.bytes": "1024", "retention.ms": "-1"}
+	return map[string]string{
+		segmentKey: strconv.Itoa(bytes), "segment.index.bytes": "1024", "retention.ms": "-1", "local.retention.ms": cluster.LongLocalRetention,
+	}
 }
 
 func (c *lab) createTopics(slots []*slot) {

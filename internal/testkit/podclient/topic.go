@@ -49,7 +49,9 @@ func (t topic) create(ctx context.Context, partitions int32, replicas []int32) e
 	wanted := cluster.Topic{
 		Name:     t.name,
 		Replicas: slices.Repeat([][]int32{replicas}, int(partitions)),
-		Configs:  map[string]string{"remote.storage.enable": "true", "segment.bytes": "1048576", "retention.ms": "-1"},
+		Configs: map[string]string{
+			"remote.storage.enable": "true", "segment.bytes": "1048576", "retention.ms": "-1", "local.retention.ms": cluster.LongLocalRetention,
+		},
 	}
 	if err := cluster.Create(ctx, t.client, wanted); !errors.Is(err, kerr.TopicAlreadyExists) {
 		return err
