@@ -18,9 +18,14 @@ func (r *run) adviseOnCopies(replicas []string) {
 		return
 	}
 	r.advised = true
-	r.display.note(fmt.Sprintf("Kafka copies %s from the leader's disk. To skip what is uploaded, end this run, "+
-		"stop the broker, replace those logs, and start the broker again:", terminal.Listed(replicas)))
-	r.display.note("    " + shell.Line("kafka-server-stop.sh", fmt.Sprint("--node-id=", r.broker.ID)))
+	if r.options.DryRun && !r.view.Load().Lists(r.broker.ID) {
+		r.display.note(fmt.Sprintf("Kafka would copy %s from the leader's disk. To skip what is uploaded, run this before the broker starts:",
+			terminal.Listed(replicas)))
+	} else {
+		r.display.note(fmt.Sprintf("Kafka copies %s from the leader's disk. To skip what is uploaded, end this run, "+
+			"stop the broker, replace those logs, and start the broker again:", terminal.Listed(replicas)))
+		r.display.note("    " + shell.Line("kafka-server-stop.sh", fmt.Sprint("--node-id=", r.broker.ID)))
+	}
 	r.display.note("    " + r.prepareCommand())
 }
 
