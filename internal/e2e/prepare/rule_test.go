@@ -22,18 +22,21 @@ func TestSkipsThatWouldLoseRecords(t *testing.T) {
 		t.Run(version, func(t *testing.T) {
 			l := launch(t, version, 2)
 			young := logs()["local"]
+			offAndOn := func(p *topic) *topic {
+				return young(p).withoutRemoteStorage().set("remote.storage.enable", "true").do(l.settle)
+			}
 			histories := shapes{
 				"default-retention": func(p *topic) *topic { return young(p.set("local.retention.ms", "-2")) },
-				"off-and-on": func(p *topic) *topic {
-					return young(p).withoutRemoteStorage().set("remote.storage.enable", "true").write(6).uploaded(15)
-				},
+				"off-and-on":        offAndOn,
+				"gap":               func(p *topic) *topic { return offAndOn(p).write(6).uploaded(15) },
 			}
 			prepared, alone := l.build(histories, "", 1, 2), l.build(histories, "alone-", 1, 2)
 			prepared["young"] = young(l.topic("young", 1, 2)).must()
 
 			l.Must(l.WipeDisk(l.Ctx, 2, append(names(prepared), names(alone)...)...))
 			res := l.prepare(2, 0)
-			for name, want := range map[string]string{"default-retention": "full_local_retention", "off-and-on": "not_in_remote_storage"} {
+			const lacks = "not_in_remote_storage"
+			for name, want := range map[string]string{"default-retention": "full_local_retention", "off-and-on": lacks, "gap": lacks} {
 				prepared[name].start = 0
 				if got := find(res.NotPrepared, name).Reason; got != want {
 					t.Errorf("%s has the reason %q, want %q", name, got, want)
@@ -42,6 +45,9 @@ func TestSkipsThatWouldLoseRecords(t *testing.T) {
 			l.Must(l.Node(2).Start(l.Ctx))
 			l.startsAt(2, res, prepared)
 
+			// A new leader raises the log start to the first remote segment, so Kafka alone loses the records in front of a gap too.
+			delete(prepared, "gap")
+			delete(alone, "gap")
 			for _, topics := range []map[string]*topic{prepared, alone} {
 				l.Must(l.AwaitISR(l.Ctx, 2, names(topics)...))
 				topics["default-retention"].withoutRemoteStorage().must()

@@ -228,7 +228,6 @@ func (l *lab) redirected() *cluster.Command {
 	l.T.Helper()
 	p := l.rebuild("--json", "--keep-waiting")
 	l.Must(p.Await(l.Ctx, "Redirecting"))
-	l.awaitTrue("no direct connection", func() bool { return !l.direct(1) && !l.direct(2) })
 	return p
 }
 

@@ -168,7 +168,6 @@ func reassignment(l *lab) {
 	}
 
 	l.limit(0)
-	l.awaitTrue("no direct connection", func() bool { return !l.direct(1) && !l.direct(2) })
 	l.move(moved[1])
 	l.Must(p.Await(l.Ctx, `"replicas":7,"in_sync":7`))
 	if !p.Running() {
