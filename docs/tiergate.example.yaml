@@ -126,10 +126,13 @@ listeners:
 # any_list_offsets_version: true
 
 # Which followers skip what is in remote storage, where replication passes through tiergate:
-#   requested  those of Kafka 4.3 and later that request it (KIP-1023) while older brokers are left
+#   requested  those of Kafka 4.3 and later that request it themselves (KIP-1023)
 #   always     all followers of Kafka 3.9 and later
 #   off        none
 # replica_bootstrap: requested
+
+# Lets followers skip in a cluster without __remote_log_metadata. tiergate cannot check another metadata manager.
+# trust_metadata_manager: false
 
 tiering:
   # How long the remote storage status of a topic is used before it is read again.

@@ -378,6 +378,7 @@ func lateMetadata(f *faulty) {
 func copyingDisabled(f *faulty) {
 	all := f.usual("leaving", 1)
 	p := all[0]
+	f.configure(p.topic, "local.retention.ms", "-2") // Kafka demands that first.
 	f.configure(p.topic, "remote.log.copy.disable", "true")
 	f.reassign(all, 2, 3, 4)
 	f.awaitISR(all, 2, 3, 4)

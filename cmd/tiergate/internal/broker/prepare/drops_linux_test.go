@@ -58,6 +58,7 @@ func (s *scene) replacesLog() {
 	s.metadataLog().isr = []int32{1, 2}
 	s.down[2] = false
 	s.local, s.pending, s.end = 1500, 2000, 2100
+	s.describesUploads()
 }
 
 // losesAnotherLeader adds a partition that loses its leader while the run waits for an upload. The run then judges again.

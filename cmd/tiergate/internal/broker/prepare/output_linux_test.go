@@ -137,6 +137,7 @@ var outputCases = map[string]struct {
 		}
 		s.metadataLog().replicas = []int32{1, 2}
 		s.metadataLog().isr = []int32{1, 2}
+		s.describesUploads()
 		s.down[2] = false
 	}},
 	"wiped":                {code: 2, change: (*scene).doesNotRestore},
