@@ -213,7 +213,7 @@ func (p *Partition) concludeRemoteLog(logStart int64) {
 // mark gives a state to the replicas that are intact, or that have only failed to find the segments.
 func (p *Partition) mark(state State, reason Reason) {
 	for _, r := range p.Replicas {
-		if r.State == Intact || r.Reason == NoMetadata {
+		if r.State == Intact || r.Reason == NoMetadata || r.Reason == UnendedTransaction {
 			r.State, r.Reason = state, reason
 		}
 	}
@@ -225,7 +225,7 @@ func (p *Partition) mark(state State, reason Reason) {
 func (p *Partition) markStale() {
 	for _, r := range p.Replicas {
 		switch {
-		case !r.stale || r.State != Intact || r.tiered.Offset < r.LogStart:
+		case !r.stale || r.State != Intact && r.Reason != UnendedTransaction || r.tiered.Offset < r.LogStart:
 		case r.superseded:
 			r.State, r.Reason = Suspect, OlderHistory
 		default:

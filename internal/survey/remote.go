@@ -124,7 +124,7 @@ func (s *survey) sample(partitions []*Partition) map[int32][]*trial {
 // try reads the offsets that remain, up to the first failure. A try that the end of ctx cuts short does not count.
 func (t *trial) try(ctx context.Context, n *node) {
 	for len(t.offsets) > 0 {
-		_, err := n.readBatch(ctx, t.partition, t.offsets[0], readUncommitted)
+		_, err := n.readBatches(ctx, t.partition, t.offsets[0], readUncommitted, 1)
 		switch {
 		case err == nil:
 			t.offsets = t.offsets[1:]
@@ -146,12 +146,14 @@ const (
 	readCommitted   int8 = 1
 )
 
-// readBatch fetches one batch. It is a request of its own, since brokers before Kafka 4.2 read remote
-// storage for only one partition of a Fetch.
-func (n *node) readBatch(ctx context.Context, p *Partition, offset int64, isolation int8) (lookup.Fetched, error) {
+// readBatches fetches one batch, and further ones up to limit bytes. It is a request of its own, since brokers before
+// Kafka 4.2 read remote storage for only one partition of a Fetch.
+func (n *node) readBatches(ctx context.Context, p *Partition, offset int64, isolation int8, limit int32) (lookup.Fetched, error) {
 	patient := requestor(func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 		fetch := req.(*kmsg.FetchRequest)
 		fetch.IsolationLevel = isolation
+		fetch.MaxBytes = limit
+		fetch.Topics[0].Partitions[0].PartitionMaxBytes = limit
 		// Before Kafka 3.8, the wait of the Fetch bounds the download.
 		fetch.MinBytes = 1
 		fetch.MaxWaitMillis = int32(min(n.opts.Timeout.Milliseconds()/2, 60_000)) //nolint:gosec // The value is at most 60,000.

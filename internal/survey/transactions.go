@@ -47,6 +47,7 @@ func (s *survey) checkTransactions(ctx context.Context, partitions []*Partition)
 			}
 		}
 	}
+	s.findUnended(ctx, partitions, states)
 }
 
 // readTransactions fetches 0 bytes from each intact replica, at the first offset that all of them have locally.
@@ -169,7 +170,7 @@ func (s *survey) checkAborted(ctx context.Context, p *Partition, r *Replica, sta
 	}
 	for _, t := range missing[:min(len(missing), maxRemoteChecks)] {
 		offset := max(t.FirstOffset, r.LogStart)
-		got, err := s.readCommitted(ctx, p, r, offset)
+		got, err := s.nodes[r.Node].readPatiently(ctx, p, offset, readCommitted, 1)
 		if err != nil {
 			r.TransactionsErr = fmt.Errorf("offset %d: %w", offset, err)
 			return
@@ -187,11 +188,11 @@ func covers(aborted []abortedTransaction, producer, offset int64) bool {
 	return slices.ContainsFunc(aborted, func(t abortedTransaction) bool { return t.ProducerID == producer && t.FirstOffset <= offset })
 }
 
-// readCommitted reads one remote batch. The broker may spend its first tries on downloading transaction indexes.
-func (s *survey) readCommitted(ctx context.Context, p *Partition, r *Replica, offset int64) (lookup.Fetched, error) {
+// readPatiently repeats readBatches, because the broker may spend its first tries on downloading indexes.
+func (n *node) readPatiently(ctx context.Context, p *Partition, offset int64, isolation int8, limit int32) (lookup.Fetched, error) {
 	for try := 1; ; try++ {
-		got, err := s.nodes[r.Node].readBatch(ctx, p, offset, readCommitted)
-		if err == nil || try == triesPerBatch || program.Sleep(ctx, s.opts.Pause) != nil {
+		got, err := n.readBatches(ctx, p, offset, isolation, limit)
+		if err == nil || try == triesPerBatch || program.Sleep(ctx, n.opts.Pause) != nil {
 			return got, err
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"hash/crc32"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -69,6 +70,38 @@ func (l *Loader) stateOf(d *Dir) *dirState {
 	return l.dirs[d]
 }
 
+// LoadStart is Load without the search for the end, so it opens no segment. End is math.MaxInt64.
+func (l *Loader) LoadStart(pd *PartitionDir, topicID [16]byte) (Loaded, error) {
+	pd, err := l.set.current(pd)
+	if err != nil {
+		return Loaded{}, err
+	}
+	log, _, err := l.readStart(pd, topicID)
+	log.End = math.MaxInt64
+	log.applyBounds()
+	return log, err
+}
+
+// readStart returns what the checkpoints and the names of the files say.
+func (l *Loader) readStart(pd *PartitionDir, topicID [16]byte) (Loaded, []segment, error) {
+	if err := pd.checkTopic(topicID); err != nil {
+		return Loaded{}, nil, err
+	}
+	segments, err := pd.segments()
+	if err != nil {
+		return Loaded{}, nil, err
+	}
+	state := l.stateOf(pd.Dir)
+	log := Loaded{LogStart: state.logStarts[pd.Partition], FirstRecord: segments[0].base, HighWatermark: state.highWatermarks[pd.Partition]}
+	if log.Epochs, err = pd.readEpochs(); err != nil {
+		return Loaded{}, nil, err
+	}
+	if len(log.Epochs) > 0 {
+		log.EpochsFrom = log.Epochs[0].Offset
+	}
+	return log, segments, nil
+}
+
 // Load returns the log that Kafka will have. After an unclean shutdown, Kafka truncates the log at the first damaged batch
 // above the recovery point. Load looks for such a batch only in segments that begin below verifyBelow, since that can mean
 // reading gigabytes.
@@ -77,22 +110,12 @@ func (l *Loader) Load(ctx context.Context, pd *PartitionDir, topicID [16]byte, v
 	if err != nil {
 		return Loaded{}, err
 	}
-	if err := pd.checkTopic(topicID); err != nil {
-		return Loaded{}, err
-	}
-	segments, err := pd.segments()
+	log, segments, err := l.readStart(pd, topicID)
 	if err != nil {
 		return Loaded{}, err
 	}
-	state := l.stateOf(pd.Dir)
-	log := Loaded{LogStart: state.logStarts[pd.Partition], FirstRecord: segments[0].base, HighWatermark: state.highWatermarks[pd.Partition]}
-	if log.Epochs, err = pd.readEpochs(); err != nil {
-		return Loaded{}, err
-	}
-	if len(log.Epochs) > 0 {
-		log.EpochsFrom = log.Epochs[0].Offset
-	}
 
+	state := l.stateOf(pd.Dir)
 	for i, s := range segments {
 		last := i == len(segments)-1
 		unflushed := !state.clean && (last || segments[i+1].base > state.recoveryPoints[pd.Partition])

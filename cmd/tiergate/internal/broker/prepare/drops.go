@@ -60,16 +60,6 @@ func (j *judgment) followsUncompared() bool {
 // isLeftToKafka reports whether --accept-loss has taken the place of the rules, so that the cost may be unknown.
 func (j *judgment) isLeftToKafka() bool { return j.facts.AcceptLoss && j.Action == recovery.None }
 
-// noteUnread notes the logs whose drops are unknown, because they cannot be read. A later judgment replaces an earlier one.
-func (g *gatherer) noteUnread(all judgments) {
-	for _, j := range all {
-		delete(g.unread, j.Partition)
-		if j.facts.Restore && j.facts.Local.Presence == recovery.CannotRead && j.Action == recovery.None {
-			g.unread[j.Partition] = j
-		}
-	}
-}
-
 // findDrops notes what a start drops. It must run before a directory is set aside. If the time for counting is over,
 // the number of offsets stands for the records.
 func (g *gatherer) findDrops(ctx context.Context, all judgments) {
@@ -108,18 +98,10 @@ func (r *run) allDropped() []dropped {
 	}
 	rows := append(r.judgments.dropped(), r.earlierDrops...)
 	// Without a quorum, the next leaders do not respond.
-	hasUncompared := r.presumesFencing || slices.ContainsFunc(r.judgments, (*judgment).isLeftToKafka) || r.leavesLogsOut()
-	if len(rows) == 0 && (hasUncompared || len(r.gatherer.unread) > 0) {
+	if len(rows) == 0 && (r.presumesFencing || len(r.result.NotCompared) > 0) {
 		return nil
 	}
 	return rows
-}
-
-// leavesLogsOut reports whether --topic or --exclude-topic keeps a log from being compared with its leader's.
-func (r *run) leavesLogsOut() bool {
-	return len(r.replicas(func(p *partition) bool {
-		return !r.options.policy().Chosen(p.Topic) && r.dirs.PartitionDir(p.Partition) != nil
-	})) > 0
 }
 
 // dropped returns the drops of all partitions, with the paths that their files have after the run.
@@ -162,16 +144,6 @@ func (res *result) droppedText() string {
 	return fmt.Sprintf("A START OF NODE %d DROPS %s of %s, because the leader lacks them. Kafka alone does the same.\n%s",
 		res.Node, strings.ToUpper(sum.upTo()+countRecords(sum.Records)), program.Count(len(partitions), "partition"), tableText(lines)) +
 		"Kafka may have acknowledged these records, for example to producers with acks=1.\n"
-}
-
-// unreadText admits that a start may drop records of the logs that could not be read.
-func (r *report) unreadText() string {
-	if len(r.unread) == 0 || r.result.HeldBack {
-		return ""
-	}
-	first := r.unread[0]
-	return fmt.Sprintf("NOT COMPARED: %s could not be read, so it is unknown whether a start drops records of %s.\n  %s: %s\n",
-		program.Count(len(r.unread), "log"), r.unread.listed(), first, program.Printable(first.loadErr.Error()))
 }
 
 func (d dropped) upTo() string {

@@ -87,7 +87,7 @@ type gatherer struct {
 	*site
 	// own are the partitions of the metadata topic that were last read from the broker's disk.
 	own map[lookup.Partition]*judgment
-	// unread are the logs of a restore that could not be read. Most of these judgments are not kept, since they need no action.
+	// unread are the logs that could not be compared. Most of these judgments are not kept, since they need no action.
 	unread map[lookup.Partition]*judgment
 }
 
@@ -96,6 +96,7 @@ func (g *gatherer) newJudgment(p *partition) *judgment {
 	if g.options.Restore {
 		j.unrequested = notChosen
 	}
+	j.Action = recovery.None
 	j.facts = recovery.Facts{
 		Flags: g.options.flagsFor(p.Partition), Crashed: g.disk.crashed, Trusted: g.trusts(p),
 		// An intact voter gets some time to bring the quorum back, and the rest of --wait is for this one's start.
@@ -112,7 +113,7 @@ func (g *gatherer) judge(ctx context.Context, partitions []*partition) (judgment
 		switch {
 		case p.leader < 0:
 			leaderless = append(leaderless, j)
-		case p.leader != g.broker.ID && j.partitionDir != nil && (j.facts.Restore || startsAtItsEnd(j.partitionDir)):
+		case p.leader != g.broker.ID && j.partitionDir != nil:
 			led = append(led, j)
 		}
 	}
@@ -120,12 +121,6 @@ func (g *gatherer) judge(ctx context.Context, partitions []*partition) (judgment
 	all := slices.Concat(g.judgeLeaderless(ctx, loader, leaderless), g.judgeFollowers(ctx, loader, led))
 	slices.SortFunc(all, func(a, b *judgment) int { return a.Compare(b.Partition) })
 	return all, ctx.Err()
-}
-
-// startsAtItsEnd reports whether a log is like those that tiergate writes: all of its records are in remote storage.
-func startsAtItsEnd(pd *logdir.PartitionDir) bool {
-	end, recordless := pd.Recordless()
-	return recordless && end > 0
 }
 
 func (g *gatherer) judgeLeaderless(ctx context.Context, loader *logdir.Loader, all []*judgment) []*judgment {
@@ -146,7 +141,22 @@ func (g *gatherer) judgeLeaderless(ctx context.Context, loader *logdir.Loader, a
 	g.noteUnread(all)
 	g.settleEmptyMetadata(all)
 	unblockMetadata(all)
+	g.awaitLeaders(all)
 	return all
+}
+
+// awaitLeaders holds back a broker that can only follow. Without a quorum, the last leaders may need this node to start.
+func (g *gatherer) awaitLeaders(all judgments) {
+	order := 0
+	for _, j := range all {
+		order = recovery.BrokerOrder(order, j.StartOrder)
+	}
+	if order != recovery.StartToFollow || g.options.Elect || g.presumesFencing {
+		return
+	}
+	for _, j := range all {
+		j.Decision = recovery.AwaitLeader(j.facts, j.Decision)
+	}
 }
 
 // settleEmptyMetadata decides again where a log waits for a partition of the metadata topic that no disk has a record
@@ -185,10 +195,12 @@ func unblockMetadata(all judgments) {
 	}
 }
 
-// decide takes a decision. The second directory of a log is not read, so only --discard-local lets tiergate replace that log.
+// decide takes a decision. The second directory of a log is not read, so tiergate replaces that log only with --discard-local,
+// or if Kafka would empty both directories.
 func (j *judgment) decide(decision func() recovery.Decision) {
 	j.Decision = decision()
-	if j.Action != recovery.None && j.partitionDir != nil && j.partitionDir.Moving && !j.facts.DiscardLocal {
+	isGivenUp := j.facts.DiscardLocal || j.isTruncatedFully()
+	if j.Action != recovery.None && j.partitionDir != nil && j.partitionDir.Moving && !isGivenUp {
 		j.loadErr = errMoving
 		j.facts.Local = recovery.Local{Presence: recovery.CannotRead}
 		j.Decision = decision()
@@ -203,15 +215,17 @@ func (g *gatherer) addClaims(ctx context.Context, all []*judgment) {
 	eligible, err := describeEligible(ctx, g.cluster.Client, topicsOf(all))
 	var hasMetadata, leadsMetadata bool
 	for _, j := range all {
+		lastKnown := eligible[j.Partition].lastKnown
 		for _, node := range j.replicas {
 			claim := claimOf(node, j.partition, eligible[j.Partition], err == nil)
 			if node == g.broker.ID {
 				j.facts.Claim = claim
 			} else {
-				j.facts.Others = append(j.facts.Others, recovery.Replica{Node: node, Claim: claim, Running: g.metadata.lists(node)})
+				j.facts.Others = append(j.facts.Others, recovery.Replica{
+					Node: node, Claim: claim, Running: g.metadata.lists(node), LedLast: slices.Equal(lastKnown, []int32{node}),
+				})
 			}
 		}
-		lastKnown := eligible[j.Partition].lastKnown
 		j.facts.OtherLedLast = len(lastKnown) == 1 && lastKnown[0] != g.broker.ID
 
 		config := configs[j.Topic]
@@ -256,7 +270,7 @@ func claimOf(node int32, p *partition, eligible eligibleReplicas, known bool) re
 // refuseByConfig notes why the remote log of a partition cannot be read, if the configs tell.
 func (g *gatherer) refuseByConfig(j *judgment, config placement.TopicConfig) {
 	switch {
-	case codec.NeverTiered(j.Topic), config.Err == nil && !config.Tiered:
+	case !mayHaveRemoteLog(j.Topic, config):
 		j.refusal = notTiered
 	case config.Err != nil:
 		j.refusal = noConfig
@@ -353,11 +367,16 @@ func (g *gatherer) addLocalLogs(ctx context.Context, loader *logdir.Loader, all 
 }
 
 func (j *judgment) load(ctx context.Context, loader *logdir.Loader, verifyBelow int64) {
-	j.facts.Local = recovery.Local{Presence: recovery.NotFound}
 	if j.partitionDir == nil {
+		j.facts.Local = recovery.Local{Presence: recovery.NotFound}
 		return
 	}
-	log, err := loader.Load(ctx, j.partitionDir, j.topicID, verifyBelow)
+	j.setLocal(loader.Load(ctx, j.partitionDir, j.topicID, verifyBelow))
+	j.facts.Local.Unused = j.facts.Local.Presence == recovery.Found && j.partitionDir.Unused()
+}
+
+func (j *judgment) setLocal(log logdir.Loaded, err error) {
+	j.facts.Local = recovery.Local{Presence: recovery.NotFound}
 	if errors.Is(err, logdir.ErrDiscarded) {
 		return
 	} else if err != nil {
@@ -367,32 +386,11 @@ func (j *judgment) load(ctx context.Context, loader *logdir.Loader, verifyBelow 
 	}
 	j.facts.Local = recovery.Local{
 		Presence: recovery.Found, History: recovery.History{End: log.End}, LogStart: log.LogStart, FirstRecord: log.FirstRecord,
-		Unused: j.partitionDir.Unused(), EpochsFrom: log.EpochsFrom, HighWatermark: log.HighWatermark,
+		EpochsFrom: log.EpochsFrom, HighWatermark: log.HighWatermark,
 	}
 	for _, e := range log.Epochs {
 		j.facts.Local.Epochs = append(j.facts.Local.Epochs, recovery.Epoch(e))
 	}
-}
-
-// judgeFollowers compares logs with those of their leaders. It returns only the ones that a leader contradicts.
-func (g *gatherer) judgeFollowers(ctx context.Context, loader *logdir.Loader, all []*judgment) []*judgment {
-	for _, j := range all {
-		j.load(ctx, loader, 0)
-	}
-	withEpochs := slices.DeleteFunc(slices.Clone(all), func(j *judgment) bool { return len(j.facts.Local.Epochs) == 0 })
-	responses := g.askLeaders(ctx, withEpochs)
-	for _, j := range all {
-		j.leaderSays = responses[j.Partition]
-		j.decide(func() recovery.Decision { return recovery.Follow(j.facts.Flags, j.facts.Local, j.leaderSays.leader) })
-		j.Nodes = []int32{j.leader}
-	}
-	g.noteUnread(all)
-	return slices.DeleteFunc(all, func(j *judgment) bool {
-		// A presumed leader responds only once there is a quorum. It is in sync, so it has all committed records.
-		awaitsQuorum := j.presumed && j.Problem == recovery.SilentReplica
-		isHarmless := j.Problem == recovery.NoProblem && j.ownDrop().IsEmpty() && !j.followsUncompared()
-		return j.Action == recovery.None && (isHarmless || awaitsQuorum)
-	})
 }
 
 func (j *judgment) row(at int64) lookup.Row {

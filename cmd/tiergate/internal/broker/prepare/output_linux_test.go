@@ -180,7 +180,14 @@ var outputCases = map[string]struct {
 	"restore-drops":         {change: (*scene).hasCrashedWithATail},
 	"restore-drops-of-peer": {change: func(s *scene) { s.hasTakenOver(400) }},
 	"restore-reset":         {change: func(s *scene) { s.hasGroup(position{consumerGroup, 450, -1, 0}) }},
+	"restore-leader-first":  {code: 2, change: func(s *scene) { s.isr = []int32{2} }},
+	"pod-leader-first": {code: 2, change: func(s *scene) {
+		s.isr = []int32{2}
+		s.Restore = true
+		s.Checked = &[]int32{2}
+	}},
 	"restore-fallback": {change: func(s *scene) {
+		s.Elect = true
 		s.isr = []int32{2}
 		s.hasGroup(position{consumerGroup, 450, 4, 0})
 	}},

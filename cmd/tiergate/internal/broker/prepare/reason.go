@@ -50,6 +50,8 @@ const (
 	uncleanElection  reason = "unclean_election"
 	leaderBehind     reason = "leader_behind"
 	uncheckedReplica reason = "unchecked_replica"
+	leaderStopped    reason = "leader_stopped"
+	lossAccepted     reason = "loss_accepted"
 )
 
 const lastResort = "Bring back a broker that still has its disk. " +
@@ -88,6 +90,8 @@ var explanations = map[reason]string{
 		"A leader that was wiped may also have deleted remote segments already.",
 	uncheckedReplica: "A stopped broker has a replica, and is not listed in --checked. " +
 		"Its log may be the longest, or so short that it destroys the remote log as leader.",
+	leaderStopped: "Kafka cannot elect this broker, and the last leader is stopped. If that leader returned with a short log, " +
+		"the restored replica would be damaged, and would delete the remote segments as a later leader.",
 }
 
 // refusalOf returns the reason for an error of reading a remote log, or "" for nil.
@@ -155,6 +159,8 @@ func (j *judgment) reason() reason {
 		return leaderBehind
 	case recovery.UncheckedReplica:
 		return uncheckedReplica
+	case recovery.StoppedLeader:
+		return leaderStopped
 	}
 	return unfinished
 }

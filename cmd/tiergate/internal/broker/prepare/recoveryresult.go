@@ -30,6 +30,8 @@ type restored struct {
 	Start  int64      `json:"start"`
 	End    int64      `json:"end"`
 	Newest *time.Time `json:"newest_record"`
+	// IgnoredLogStart is the log start of the old local log, if records below it come back.
+	IgnoredLogStart int64 `json:"ignored_log_start,omitempty"`
 	// MayLead means that Kafka may elect this broker as soon as it starts.
 	MayLead     bool    `json:"may_lead"`
 	Others      []int32 `json:"other_replicas"`
@@ -114,8 +116,11 @@ func judgedOf(j *judgment) judged {
 
 func restoredOf(j *judgment) restored {
 	row := restored{
-		name: nameOf(j.Partition), Start: j.facts.Remote.Start(), End: j.remote.End, MayLead: j.facts.MayLead(),
+		name: nameOf(j.Partition), Start: j.facts.RestoredStart(), End: j.remote.End, MayLead: j.facts.MayLead(),
 		Others: []int32{}, MayHaveMore: []int32{}, HaveMore: []int32{},
+	}
+	if logStart := j.facts.LocalLogStart(); logStart > row.Start {
+		row.IgnoredLogStart = logStart
 	}
 	// Producers choose timestamps, and JSON has no year above 9999.
 	if newest := time.UnixMilli(j.remote.MaxTimestamp).UTC(); j.remote.MaxTimestamp >= 0 && newest.Year() <= 9999 {

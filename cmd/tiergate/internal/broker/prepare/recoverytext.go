@@ -25,7 +25,7 @@ func (r *report) holdText() string {
 		return ""
 	case len(held) > 0:
 		verb := "WOULD"
-		if len(held) == len(r.holding(uncheckedReplica, unfinished)) {
+		if len(held) == len(r.holding(uncheckedReplica, leaderStopped, unfinished)) {
 			verb = "COULD"
 		}
 		why = fmt.Sprintf("A START %s LOSE %s, or some of the records.\n%s",
@@ -214,7 +214,23 @@ func (res *result) restoredText() string {
 		verb = "Will restore"
 	}
 	return fmt.Sprintf("%s %s from remote storage:\n%s", verb, program.Count(len(res.Restored), "partition"), tableText(lines)) +
-		"Records after LAST were not uploaded. Unless another replica has them, they are lost, and their offsets are given out again.\n"
+		"Records after LAST were not uploaded. Unless another replica has them, they are lost, and their offsets are given out again.\n" +
+		res.undeletedText()
+}
+
+// undeletedText names the partitions whose deletions the restore may undo.
+func (res *result) undeletedText() string {
+	var starts []string
+	for _, p := range res.Restored {
+		if p.IgnoredLogStart > 0 {
+			starts = append(starts, fmt.Sprintf("%s at %d", p.id(), p.IgnoredLogStart))
+		}
+	}
+	if len(starts) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("RECORDS BELOW THE OLD LOG START COME BACK, because remote storage still has whole segments there: %s. "+
+		"If those records were deleted on purpose, delete them again with kafka-delete-records.sh.\n", terminal.Listed(starts))
 }
 
 // localLogsText compares the logs that stay as they are with remote storage, where the operator needs that.
@@ -298,7 +314,7 @@ func (r *report) changesText() string {
 
 func (r *report) stepsText() string {
 	below := func(s next.Step) string {
-		if s.Do == next.Choose || s.Do == next.Again && r.options.inPod() {
+		if s.Do == next.Choose || r.options.inPod() && (s.Do == next.Again || s.Do == next.Fallback) {
 			return r.flagsText(s.Flags)
 		}
 		return filesText(s.Files)

@@ -5,7 +5,6 @@ package prepare
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 
 	"tiergate/cmd/tiergate/internal/shell"
@@ -20,8 +19,6 @@ type report struct {
 	options *Options
 	result  *result
 	judgments
-	// unread are the logs of a restore that could not be read, in order.
-	unread judgments
 	// connected means that a broker has responded, and judged that no judgment is missing.
 	connected, judged bool
 	// withoutQuorum means that the logs were judged although no controller had fenced the broker.
@@ -49,7 +46,6 @@ func (r *run) report() *report {
 		connected: r.metadata != nil, judged: r.judged, withoutQuorum: r.presumesFencing,
 		pod: podOf(r.options), size: r.display.size(),
 	}
-	rep.unread = slices.SortedFunc(maps.Values(r.gatherer.unread), func(a, b *judgment) int { return a.Compare(b.Partition) })
 	if r.dirs != nil {
 		rep.guard = r.guard()
 		rep.outage = r.outage()

@@ -7,7 +7,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"tiergate/cmd/tiergate/internal/next"
 	"tiergate/cmd/tiergate/internal/terminal"
@@ -78,8 +77,7 @@ func (r *report) resetSteps() []next.Step {
 		// --checked does not tell a broker whose turn will come from one that is gone for good.
 		s.Do = next.Fallback
 		s.Nodes = next.SortedNodes(g.of.facts.Successors())
-		s.Text = fmt.Sprintf(`Take this step ONLY IF %s WILL NEVER RETURN, and see "If a broker will never return" in docs/restore.md. %s`,
-			strings.ToUpper(nodeNames(s.Nodes)), s.Text)
+		s.Text = onlyIfGone(s.Nodes) + s.Text
 		fallbacks = append(fallbacks, s)
 	}
 	slices.SortStableFunc(fallbacks, func(a, b next.Step) int { return slices.Compare(a.Nodes, b.Nodes) })
@@ -91,7 +89,7 @@ func (r *report) resetSteps() []next.Step {
 // withFewFallbacks returns the steps for the text. The fallbacks are rarely needed, and there can be one for each group
 // in each partition. So the text has only maxRows of them, and a note on the others.
 func withFewFallbacks(steps []next.Step) []next.Step {
-	isFallback := func(s next.Step) bool { return s.Do == next.Fallback }
+	isFallback := func(s next.Step) bool { return s.Do == next.Fallback && s.Note != "" } // Only resets have notes.
 	first := slices.IndexFunc(steps, isFallback)
 	others := slices.DeleteFunc(slices.Clone(steps), isFallback)
 	omitted := len(steps) - len(others) - maxRows

@@ -129,6 +129,7 @@ func TestNoResetWithoutTheEarlierUploads(t *testing.T) {
 func TestNoResetBeforeTheLeadersTurn(t *testing.T) {
 	s, _, _ := lostScene(t)
 	s.isr = []int32{2}
+	s.isNeededElsewhere()
 	s.hasGroup(position{consumerGroup, 450, 4, 0})
 
 	s.expect(t.Context(), 0, `"committed":450,"end":400,"reset_to":null,"fallback_reset_to":400,`, atX)
@@ -172,6 +173,7 @@ func TestTheTextLimitsOnlyFallbackResets(t *testing.T) {
 		t.Helper()
 		s, _, _ := lostScene(t)
 		s.isr = []int32{lastLeader}
+		s.isNeededElsewhere()
 		s.hasGroups(groups, position{consumerGroup, 450, 4, 0})
 		s.JSON = false
 		_, out := s.run(t.Context())

@@ -66,7 +66,7 @@ func (j *judgment) candidate() *candidate {
 	c := &candidate{log: logdir.Log{Partition: j.Partition, TopicID: j.topicID, End: j.remote.End}}
 	c.Partition = j.Partition
 	c.Leader = -1
-	for _, e := range j.remote.Epochs {
+	for _, e := range j.facts.Remote.From(j.facts.RestoredStart()) {
 		c.log.Epochs = append(c.log.Epochs, lookup.EpochStart(e))
 	}
 	if j.partitionDir != nil {

@@ -82,6 +82,8 @@ type result struct {
 
 	// Dropped is nil unless a restore lets the broker start. It is empty only if all logs were compared.
 	Dropped []dropped `json:"dropped"`
+	// NotCompared is nil unless the run has judged all logs, and lets the broker start.
+	NotCompared []uncompared `json:"not_compared"`
 
 	// These are of partitions without a leader.
 	StartOrder     int          `json:"start_order"`
@@ -189,6 +191,7 @@ func (r *run) finish(end string) {
 	}
 	res.postponed = r.postponed
 	r.sumLatch()
+	res.NotCompared = r.allUncompared()
 	res.Dropped = r.allDropped()
 	res.Cluster = r.clusterState()
 	if r.disk.used {

@@ -56,9 +56,9 @@ func (r *report) stepsWhileHeld() []next.Step {
 
 	if !r.options.inPod() {
 		steps = r.withQuorum(first, slices.Concat(steps, r.uncheckedSteps(), r.electionSteps()))
-		return slices.Concat(steps, r.stopSteps(), r.choiceSteps(), r.againSteps(), afterwards)
+		return slices.Concat(steps, r.stopSteps(), r.choiceSteps(), r.leaderFirstSteps(), r.againSteps(), afterwards)
 	}
-	steps = slices.Concat(r.withQuorum(first, steps), r.restartSteps(), r.choiceSteps(), r.permissionSteps(), afterwards)
+	steps = slices.Concat(r.withQuorum(first, steps), r.restartSteps(), r.choiceSteps(), r.leaderFirstSteps(), r.permissionSteps(), afterwards)
 	for i, s := range steps {
 		steps[i] = r.pod.renewed(s)
 	}
@@ -163,7 +163,7 @@ func (r *report) uncheckedSteps() []next.Step {
 		return nil
 	}
 	text := fmt.Sprintf("Stop the producers of these partitions. START NO BROKER until this command has also run on %s, "+
-		"whose disks it cannot see from here. If a broker will never return, count it as checked.", nodeNames(nodes))
+		"whose disks it cannot see from here. If a broker will never return, count it as checked, and add --elect.", nodeNames(nodes))
 	return []next.Step{{Do: next.Prepare, Nodes: nodes, Flags: []string{"--restore"}, Text: text}}
 }
 
@@ -239,7 +239,7 @@ func (r *report) stepsToStart() []next.Step {
 	default:
 		steps = append(steps, r.startStep())
 	}
-	steps = append(steps, r.resetSteps()...)
+	steps = slices.Concat(steps, r.takeOverSteps(), r.resetSteps())
 	return append(steps, r.checkStep())
 }
 

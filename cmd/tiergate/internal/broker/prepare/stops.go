@@ -23,7 +23,7 @@ func (r *report) electionSteps() []next.Step {
 	type election struct {
 		inFront    []int32
 		winners    []int32
-		partitions []shell.Assignment
+		partitions judgments
 	}
 	elections := map[string]*election{}
 	longer := r.holding(longerReplica)
@@ -34,8 +34,7 @@ func (r *report) electionSteps() []next.Step {
 			elections[key] = &election{inFront: next.SortedNodes(inFront)}
 		}
 		elections[key].winners = append(elections[key].winners, j.Nodes[0])
-		partition := shell.Assignment{Topic: j.Topic, Partition: j.Index, TopicID: r.topicIDs[j.Topic]}
-		elections[key].partitions = append(elections[key].partitions, partition)
+		elections[key].partitions = append(elections[key].partitions, j)
 	}
 	var steps []next.Step
 	if stopped := stoppedOthers(longer); len(stopped) > 0 {
@@ -55,15 +54,22 @@ func (r *report) electionSteps() []next.Step {
 		}
 		elect := fmt.Sprintf("Of the running brokers, elect the one with the longest log (%s):", nodeNames(next.SortedNodes(e.winners)))
 		for some := range slices.Chunk(e.partitions, electionsPerCommand) {
-			plan := shell.Plan{Partitions: some}
-			line := plan.PipeTo(r.kafka.Elect("unclean", "/dev/stdin"))
-			steps = append(steps, next.Step{Do: next.Run, Text: elect, Command: r.kafka.OnTopicsOf(plan, line)})
+			steps = append(steps, next.Step{Do: next.Run, Text: elect, Command: r.electionCommand(some)})
 		}
 		if len(e.inFront) > 0 {
 			steps = append(steps, next.Step{Do: next.Resume, Nodes: e.inFront, Text: fmt.Sprintf("Start %s again.", nodeNames(e.inFront))})
 		}
 	}
 	return steps
+}
+
+// electionCommand returns an unclean election of the partitions.
+func (r *report) electionCommand(all judgments) string {
+	var plan shell.Plan
+	for _, j := range all {
+		plan.Partitions = append(plan.Partitions, shell.Assignment{Topic: j.Topic, Partition: j.Index, TopicID: r.topicIDs[j.Topic]})
+	}
+	return r.kafka.OnTopicsOf(plan, plan.PipeTo(r.kafka.Elect("unclean", "/dev/stdin")))
 }
 
 // runningInFront returns the running replicas that an unclean election would prefer to the longest one.

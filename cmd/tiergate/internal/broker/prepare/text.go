@@ -31,7 +31,7 @@ var doubtSentences = map[string]string{
 // text is the result for people. What holds the broker back comes first, since a termination message may be cut short.
 func (r *report) text(plan []policy.Planned) string {
 	res := r.result
-	problems := r.holdText() + r.latchText() + r.strangerText() + r.warningsText() + res.droppedText() + r.unreadText()
+	problems := r.holdText() + r.latchText() + r.strangerText() + r.warningsText() + res.droppedText() + res.notComparedText()
 	steps := r.stepsText() + r.releaseText()
 	details := r.quorumText() + r.membershipText() + res.restoredText() + r.localLogsText() + r.changesText()
 	switch {

@@ -3,6 +3,8 @@
 
 package recovery
 
+import "slices"
+
 // Action is what tiergate does to the partition directory.
 type Action string
 
@@ -42,6 +44,8 @@ const (
 	LeaderBehind
 	// UncheckedReplica means that tiergate has not run on the stopped brokers in Nodes, so any of them may lead with a short log.
 	UncheckedReplica
+	// StoppedLeader means that the log must not be restored before the last leader, which is in Nodes, runs again.
+	StoppedLeader
 )
 
 // The start orders. Pods go by them. On machines, it is enough to begin with the broker that has most beyond X.
@@ -103,6 +107,31 @@ func Decide(f Facts) Decision {
 		d.Hold = false
 	}
 	return d
+}
+
+// AwaitLeader revises a decision for a broker whose start order is StartToFollow. No partition needs that broker, so it can
+// wait until the last leader runs, and can be compared with that leader.
+func AwaitLeader(f Facts, d Decision) Decision {
+	if nodes := f.StoppedLeaders(); d.Action == Restore && !d.Hold && !f.AcceptLoss && len(nodes) > 0 {
+		d.Problem = StoppedLeader
+		d.Nodes = nodes
+		d.Hold = true
+	}
+	return d
+}
+
+// StoppedLeaders returns the stopped brokers that Kafka can elect whatever their disks have, if it cannot elect this one.
+// Their start order is never StartToFollow, so brokers that wait for them form no circle.
+func (f Facts) StoppedLeaders() []int32 {
+	if f.MayLead() {
+		return nil
+	}
+	return f.others(func(r Replica) bool { return !r.Running && (r.Claim == InSync || r.LedLast) })
+}
+
+// Lacking returns the running replicas that are not known to serve the whole remote log as leader.
+func (f Facts) Lacking() []int32 {
+	return f.running(func(r Replica) bool { return !r.Responded || !f.hasRemoteLog(r) })
 }
 
 // Unblock is for a broker that is held back until this partition has a leader. If the last leader runs, Kafka may only
@@ -334,10 +363,35 @@ func (f Facts) longestReplica() (node int32, found bool) {
 type Leader struct {
 	// EpochEnd is its response for the last epoch of the local log.
 	EpochEnd
+	// Earlier are its responses for the epochs that Local.NextEpoch has named.
+	Earlier []EpochEnd
 	// FirstRecord is the first offset on its disk. It is needed only in a restore.
 	FirstRecord int64
 	// HasWritten means that it is known to have records after that epoch. It is needed only in a restore.
 	HasWritten bool
+}
+
+// NextEpoch returns the leader epoch whose end Kafka would request next. A follower that lacks the epoch of a response
+// truncates that far, and repeats the request with its own epoch below. Source: AbstractFetcherThread.getOffsetTruncationState.
+func (l Local) NextEpoch(leader *Leader) (epoch int32, needed bool) {
+	latest := leader.EpochEnd
+	if n := len(leader.Earlier); n > 0 {
+		latest = leader.Earlier[n-1]
+	}
+	epoch = -1
+	for _, e := range l.Epochs {
+		if e.Epoch <= latest.Epoch {
+			epoch = e.Epoch
+		}
+	}
+	return epoch, epoch >= 0 && epoch < latest.Epoch && !l.IsTruncatedFully(leader)
+}
+
+// IsTruncatedFully reports whether the log, as a follower, is truncated below its first segment. Kafka then deletes all
+// segments and leader epochs, and moves the log start. Source: UnifiedLog.truncateTo.
+func (l Local) IsTruncatedFully(leader *Leader) bool {
+	isBelow := func(response EpochEnd) bool { return l.sharedWith(response) < l.FirstRecord }
+	return leader != nil && (isBelow(leader.EpochEnd) || slices.ContainsFunc(leader.Earlier, isBelow))
 }
 
 // Follow returns the decision for a partition whose leader is another broker. leader is nil if it did not respond.
@@ -363,7 +417,7 @@ func Follow(flags Flags, local Local, leader *Leader) Decision {
 			d.Problem = SilentReplica
 			d.Hold = true
 		}
-	case local.sharedWith(leader.EpochEnd) >= local.End:
+	case local.sharedWith(leader.EpochEnd) >= local.End && !local.IsTruncatedFully(leader):
 		// A leader that was not restored itself knows the transactions across X.
 		if flags.Restore && local.Unused && (leader.End > local.End || leader.FirstRecord < local.End) {
 			d.State = Complete
@@ -375,8 +429,8 @@ func Follow(flags Flags, local Local, leader *Leader) Decision {
 	case protectsRecords:
 		d.Problem = LeaderBehind
 		d.Hold = true
-	case flags.Restore && local.sharedWith(leader.EpochEnd) < local.FirstRecord:
-		d.Action = SetAside // The loss is accepted, but the truncation would also cost the replica its leader epochs.
+	case local.IsTruncatedFully(leader):
+		d.Action = SetAside // Kafka would drop the records anyway, and the replica's leader epochs with them.
 	}
 	return d
 }

@@ -52,7 +52,9 @@ func (o *operator) restore(compare func(f firstRuns, a, b int) int) {
 			o.Fatalf("%v: the procedure does not end", o.cluster)
 		}
 		node := queue[0]
-		if d := o.prepare(node, o.flags[node]); d.Hold {
+		if d := o.prepare(node, o.flags[node]); d.Problem == StoppedLeader {
+			queue = append(queue[1:], node)
+		} else if d.Hold {
 			queue = append(queue, o.follow(node, d)...)
 		} else {
 			o.start(node)
@@ -80,7 +82,7 @@ func (o *operator) follow(node int, d Decision) (stopped []int) {
 			o.running[other] = false
 			stopped = append(stopped, int(other))
 		}
-	case NoProblem, NeedsRestore, NoRemoteLog, SilentReplica, LeaderBehind, UncheckedReplica:
+	case NoProblem, NeedsRestore, NoRemoteLog, SilentReplica, LeaderBehind, UncheckedReplica, StoppedLeader:
 		o.Fatalf("%v: node %d has no way out of %+v", o.cluster, node, d)
 	}
 	return stopped
@@ -330,13 +332,38 @@ func TestLogStartsThatKafkaHasRaised(t *testing.T) {
 	}
 }
 
+// respondsTo returns all responses that a follower gets from a leader with this disk.
+func (d disk) respondsTo(local Local) *Leader {
+	leader := &Leader{EpochEnd: d.epochEnd(local.LastEpoch()), FirstRecord: int64(d.first)}
+	for epoch, needed := local.NextEpoch(leader); needed; epoch, needed = local.NextEpoch(leader) {
+		leader.Earlier = append(leader.Earlier, d.epochEnd(epoch))
+	}
+	return leader
+}
+
+// The histories can part several epochs before the first response shows it.
+func TestAFullTruncationIsFoundInEveryHistory(t *testing.T) {
+	histories := []string{"0", "000000", "001111", "001133", "002222", "002244", "000777", "000555", "666666"}
+	for _, own := range histories {
+		for _, leader := range histories {
+			for first := range len(own) + 1 {
+				local := disk{records: own, first: first}.local()
+				got := Follow(Flags{}, local, disk{records: leader}.respondsTo(local)).Action == SetAside
+				if want := !strings.HasPrefix(leader, own[:first]); got != want {
+					t.Errorf("%s from offset %d on follows %s: it is set aside: %t", own, first, leader, got)
+				}
+			}
+		}
+	}
+}
+
 func TestFollow(t *testing.T) {
 	for ownName, own := range disks {
 		for leaderName, leader := range disks {
 			for variant := range 8 {
 				flags := Flags{Restore: variant&1 != 0, DiscardLocal: variant&2 != 0, AcceptLoss: variant&4 != 0}
 				local := own.local()
-				d := Follow(flags, local, &Leader{EpochEnd: leader.epochEnd(local.LastEpoch()), FirstRecord: int64(leader.first)})
+				d := Follow(flags, local, leader.respondsTo(local))
 				truncated := !strings.HasPrefix(leader.records, own.records)
 				chosen := flags.Restore && (flags.DiscardLocal || flags.AcceptLoss)
 				var ok bool
@@ -347,6 +374,10 @@ func TestFollow(t *testing.T) {
 					ok = d.Action == None && !d.Hold
 				case !local.hasRecords():
 					ok = d.Action == SetAside && !d.Hold
+				case !flags.Restore && !strings.HasPrefix(leader.records, own.records[:own.first]) && own.known < own.first:
+					ok = d.Action == SetAside && !d.Hold
+				case !flags.Restore && own.known > 0: // Without the earlier epochs, only the leader's response tells.
+					ok = (d.Action == SetAside) == (leader.epochEnd(local.LastEpoch()).End < local.FirstRecord) && !d.Hold
 				case chosen:
 					ok = !d.Hold
 				default:

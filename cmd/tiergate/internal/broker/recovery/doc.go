@@ -39,6 +39,9 @@
 //   - In a restore, it is also held back while a running replica has other records at the same offsets. That includes
 //     partitions without a remote log, since an early leader deletes the remote segments, and may then take writes.
 //   - A broker is held back while Kafka could elect a running replica in its place that has less.
+//   - A broker that no partition needs is held back while it would be restored and the last leader is stopped, because of (3).
+//     To leave its log empty is no alternative: that causes (1) if the last leader never returns, and this replica is elected.
+//     A broker that another partition needs cannot wait, since two such brokers would wait for each other.
 //   - Nothing is known of a stopped replica. So the broker with most records beyond X starts first: it either leads, or
 //     can be asked. With unclean elections, whichever broker starts would lead, so a restore requires that they are off.
 //     If partitions disagree on that broker, the rule below holds back the next one, which has more.
@@ -58,8 +61,8 @@
 //
 // If the leader lacks the end of the local log, a log without records is removed, because of (3). During a restore, a log
 // with records holds the broker back, because of (2), and a restored log gives way to a leader that has more, because of (4).
-// A log that has records but no leader epochs holds the broker back too. Directories that tiergate has written are compared
-// with the leader's log in every run, also outside a restore. If one is removed, Kafka copies the replica as usual.
+// A log that has records but no leader epochs holds the broker back too. Outside a restore, every run sets aside
+// the tiered logs that the leader would truncate below their first segment, because of (3). Kafka then builds those replicas anew.
 //
 // Without a quorum, an in-sync follower that will lead cannot be asked yet. It has all committed records, so the caller
 // does not wait for its response.

@@ -71,6 +71,8 @@ type Replica struct {
 	Node    int32
 	Claim   Claim
 	Running bool
+	// LedLast means that it is the last known leader, which Kafka elects when no replica is eligible any more.
+	LedLast bool
 	// Unchecked means that the broker is stopped, and that the operator has not run tiergate on it.
 	Unchecked bool
 	// Responded means that the other fields are valid.
@@ -234,6 +236,34 @@ func (f Facts) restores() bool {
 		return f.Local.Unused // A second run then reports what the first one did.
 	}
 	return state != Longer && (f.DiscardLocal || !f.hasOwnRecords())
+}
+
+// RestoredStart returns the log start of a restored log. Remote storage has only whole segments, so only a replica knows
+// that DeleteRecords has removed a part of the oldest one. A log start beyond that segment does not count: a truncation can
+// cause that too, and Kafka would delete remote segments for it.
+func (f Facts) RestoredStart() int64 {
+	start := f.Remote.Start()
+	raise := func(logStart int64) {
+		if logStart < f.Remote.FirstSegmentEnd {
+			start = max(start, logStart)
+		}
+	}
+	raise(f.LocalLogStart())
+	for _, r := range f.Others {
+		if r.Compared && r.HasEpochs && f.Remote.provenWith(r.EpochEnd) >= r.LogStart {
+			raise(r.LogStart)
+		}
+	}
+	return start
+}
+
+// LocalLogStart returns the log start of the local log, or 0 if that offset is in another history than the remote log's.
+func (f Facts) LocalLogStart() int64 {
+	fork, forked := f.Local.Fork(f.Remote.History)
+	if f.Local.Presence != Found || forked && fork <= f.Local.LogStart {
+		return 0
+	}
+	return f.Local.LogStart
 }
 
 // Result returns the history with which other replicas are compared: the one that the broker will have, or should have.

@@ -26,6 +26,17 @@ func (h History) Start() int64 {
 	return h.Epochs[0].Offset
 }
 
+// From returns the epochs that remain when the log start rises to an offset of the history.
+func (h History) From(start int64) []Epoch {
+	epochs := []Epoch{{Epoch: h.epochAt(start), Offset: start}}
+	for _, e := range h.Epochs {
+		if e.Offset > start {
+			epochs = append(epochs, e)
+		}
+	}
+	return epochs
+}
+
 // LastEpoch returns the epoch of the last record, or -1.
 func (h History) LastEpoch() int32 { return h.epochAt(h.End - 1) }
 

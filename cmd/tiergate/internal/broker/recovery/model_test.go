@@ -167,6 +167,7 @@ func (c *cluster) facts(node int, flags Flags) Facts {
 			continue
 		}
 		other := Replica{Node: int32(i), Claim: c.claims[i], Running: c.running[i], Responded: c.running[i] && !c.silent[i]}
+		other.LedLast = i == c.lastLeader && c.claims[i] != InSync
 		if other.Responded {
 			other.LogStart = int64(d.logStart)
 			other.End = int64(len(d.records))
@@ -186,7 +187,11 @@ func (c *cluster) facts(node int, flags Flags) Facts {
 
 // prepare is a run of the command on a stopped broker.
 func (c *cluster) prepare(node int, flags Flags) Decision {
-	d := Decide(c.facts(node, flags))
+	f := c.facts(node, flags)
+	d := Decide(f)
+	if d.StartOrder == StartToFollow {
+		d = AwaitLeader(f, d)
+	}
 	if d.Hold {
 		return d
 	}

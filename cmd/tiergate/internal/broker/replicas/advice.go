@@ -243,6 +243,10 @@ func (r row) finding() string {
 	case r.Reason == survey.HangingTransaction:
 		return fmt.Sprintf("is inconsistent: a transaction is open from offset %d on, although its coordinator has completed it. "+
 			"No replica has its marker, so read_committed consumers stop at that offset, and so do uploads.", r.Transaction)
+	case r.Reason == survey.UnendedTransaction:
+		return fmt.Sprintf("is inconsistent: these transactions have no marker, as after a restore: %v. "+
+			"read_committed consumers get their records, also if they were aborted. Kafka no longer knows how they ended. "+
+			"Find that out from the application, and see \"A transaction without an end\" in docs/after-recovery.md.", r.Err)
 	case r.Reason == survey.DeliversAborted:
 		return r.abortedRecords()
 	}
