@@ -133,7 +133,7 @@ func restoreBelowMinimumISR(t *testing.T, version string) {
 	l, lost, want := loseTwoOfThree(t, version)
 	held := l.startPrepare(2).wait(2)
 	l.startPrepare(2, "--restore").wait(2)
-	res := l.prepare(3, 0, "--restore", "--checked=2,3")
+	res := l.prepare(3, 0, "--restore", "--checked=2,3", "--elect")
 	if got := find(res.Restored, lost.name); got.End != 9 || !strings.Contains(held, "--restore") {
 		t.Fatalf("got %+v", res)
 	}
@@ -184,8 +184,9 @@ func TestStalledMetadata(t *testing.T) {
 	}
 	l.runPrinted(stalled, "min.insync.replicas=1")
 	restart()
-	l.prepare(2, 0, "--restore", "--checked=2,3")
-	l.prepare(3, 0, "--restore", "--checked=2,3")
+	// Either node can be the last leader, for which the other would wait without --elect.
+	l.prepare(2, 0, "--restore", "--checked=2,3", "--elect")
+	l.prepare(3, 0, "--restore", "--checked=2,3", "--elect")
 	l.Must(l.StartNodes(l.Ctx))
 	l.delivers(lost, want)
 }

@@ -145,9 +145,16 @@ func allLost(l *lab, nodes ...int32) {
 			l.T.Errorf("after more uploads, %s delivers\n%v\nwant\n%v", name, got, want[name])
 		}
 	}
+	withoutMarker := []string{"aborted", "committed"}
 	for _, node := range nodes {
 		l.Must(l.AwaitISR(l.Ctx, node, "local"))
-		l.intact(node, names(topics)...)
+		l.intact(node, slices.DeleteFunc(names(topics), func(name string) bool { return slices.Contains(withoutMarker, name) })...)
+	}
+	for _, name := range withoutMarker {
+		out := l.start("replicas", "-b", l.Node(1).Address(), "--read", "--json", "--topic", name).wait(2)
+		if !strings.Contains(out, "at the offsets 7 to 8 (records: 2)") {
+			l.T.Errorf("the check does not name the transaction of %s", name)
+		}
 	}
 	if got := alone.remoteCount(0).must().read(); len(got.Uncommitted) > 0 {
 		l.T.Errorf("Kafka alone delivers %v", got)
@@ -174,7 +181,7 @@ func onlyDown(l *lab) {
 		p := logs()["local"](l.topic(fmt.Sprint("down-", last), 2, 3)).must()
 		want := p.read()
 		l.Must(cmp.Or(l.Node(5-last).Stop(l.Ctx), l.AwaitOutOfISR(l.Ctx, 5-last, p.name), l.Node(last).Stop(l.Ctx), l.Node(2).Wipe(l.Ctx)))
-		got := find(l.prepare(2, 0, "--restore", "--checked=2,3").Restored, p.name)
+		got := find(l.prepare(2, map[int32]int{2: 0, 3: 2}[last], "--restore", "--checked=2,3").Restored, p.name)
 		if !slices.Equal(got.MayHaveMore, []int32{3}) || got.MayLead != (last == 2) {
 			l.T.Errorf("got %+v", got)
 		}
@@ -186,7 +193,8 @@ func onlyDown(l *lab) {
 			p.electUncleanly(3).must()
 			l.prepare(2, 0, "--restore") // The run above has latched the disk.
 		} else {
-			l.Must(l.Node(2).Start(l.Ctx))
+			l.Must(l.Node(3).Start(l.Ctx))
+			l.prepare(2, 0, "--restore")
 		}
 		l.Must(l.StartNodes(l.Ctx))
 		p.start = p.end
@@ -205,11 +213,12 @@ func twoHistories(l *lab) {
 	want := uploadedPart(p.electUncleanly(3).write(6).uploaded(9).remoteCount(7).must().read(), 9)
 	l.Must(l.Node(2).Wipe(l.Ctx))
 	l.lose(3)
-	for _, node := range []int32{2, 3} {
-		if got := find(l.prepare(node, 0, "--restore", "--checked=2,3").Restored, p.name); got.End != 9 {
-			l.T.Errorf("got %+v", got)
-		}
+	l.prepare(2, 2, "--restore", "--checked=2,3") // It waits for the last leader.
+	if got := find(l.prepare(3, 0, "--restore", "--checked=2,3").Restored, p.name); got.End != 9 {
+		l.T.Errorf("got %+v", got)
 	}
+	l.Must(l.Node(3).Start(l.Ctx))
+	l.prepare(2, 0, "--restore")
 	l.Must(l.StartNodes(l.Ctx))
 	l.delivers(p, want)
 	l.goesOn(map[string]*topic{"": p})

@@ -78,6 +78,8 @@ func (r *run) follow(text string, commands []string) {
 	switch deletion := printedDeletion.FindStringSubmatch(text); {
 	case strings.HasPrefix(text, "Stop node"):
 		r.T.Fatalf("a StatefulSet cannot do this step: %s", text)
+	case strings.HasPrefix(text, "Take this step ONLY IF"):
+		return // Every pod returns.
 	case strings.HasPrefix(text, "Choose"):
 		commands = commands[:1]
 	case deletion != nil:

@@ -158,7 +158,7 @@ func TestWhatAResetRepeats(t *testing.T) {
 
 			c.loseDisks(follower, lastLeader)
 			op := newOperator(c, both)
-			flags := []string{"--restore", "--checked=2,3"}
+			flags := []string{"--restore", "--checked=2,3", "--elect"}
 			op.printed(lastLeader, flags...)
 			op.printed(follower, flags...)
 			usual := resetsOf(op.prepare(lastLeader, flags...), "after")

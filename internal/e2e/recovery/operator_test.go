@@ -29,9 +29,10 @@ type result struct {
 	Latched      bool   `json:"latched"`
 	Undo         *step  `json:"undo"`
 
-	Dropped  []droppedRow `json:"dropped"`
-	Groups   []groupRow   `json:"groups_ahead"`
-	Optional []step       `json:"optional_steps"`
+	Dropped     []droppedRow  `json:"dropped"`
+	NotCompared []recoveryRow `json:"not_compared"`
+	Groups      []groupRow    `json:"groups_ahead"`
+	Optional    []step        `json:"optional_steps"`
 }
 
 // mayHave returns how many records the broker may have beyond remote storage.
@@ -44,6 +45,11 @@ func mostRecordsFirst(a, b result) int { return cmp.Compare(b.mayHave(), a.mayHa
 
 // byStartOrder is the procedure of the release 1.0.0.
 func byStartOrder(a, b result) int { return cmp.Compare(a.StartOrder, b.StartOrder) }
+
+// awaitsLeader reports whether the broker is held back until another one has started.
+func (res result) awaitsLeader() bool {
+	return slices.ContainsFunc(res.Rows, func(r recoveryRow) bool { return r.Reason == "leader_stopped" })
+}
 
 type recoveryRow struct {
 	partition
@@ -215,17 +221,21 @@ func (op *operator) startInOrder(queue []int32) {
 		if node != op.unseen {
 			queue = append(queue, op.clear(node)...)
 		}
+		if op.latest[node].awaitsLeader() {
+			queue = append(queue, node)
+			continue
+		}
 		op.startBroker(node)
 	}
 }
 
-// clear follows the output on a node until the node may start. It returns the nodes that it has stopped for that.
+// clear follows the output on a node until the node may start, or must wait for another. It returns the nodes that it has stopped for that.
 func (op *operator) clear(node int32) (stopped []int32) {
 	flags := []string{"--restore"}
 	for range maxRunsBeforeStart {
 		allFlags := op.withChecked(node, flags)
 		res := op.prepare(node, allFlags...)
-		if !res.HeldBack {
+		if !res.HeldBack || res.awaitsLeader() {
 			return stopped
 		}
 		op.checkPrinted(node, allFlags, res.Next)
