@@ -34,8 +34,8 @@ const (
 	maxTransactionTime = 15 * time.Minute
 	// maxScanBytes bounds what is read of one partition, and scanFetchBytes one request.
 	maxScanBytes, scanFetchBytes = 64 << 20, 1 << 20
-	// firstWindow is the number of offsets of the first step back. Each further step is twice as long.
-	firstWindow = 64
+	// The steps back from the seam grow from firstWindow to maxWindow offsets, which bounds the batches in memory.
+	firstWindow, maxWindow = 16, 1 << 16
 	// scansPerBroker is below the default of remote.log.reader.threads, so consumers still get their turn.
 	scansPerBroker = 4
 )
@@ -196,7 +196,7 @@ func (sc *scan) openAtSeam(ctx context.Context, leader *node) (open []*unended, 
 	// A producer's entry is nil from its latest marker on, since all of its earlier transactions have ended.
 	byProducer := map[int64]*unended{}
 	var newest int64
-	for end, window := sc.seam, int64(firstWindow); end > logStart; window *= 2 {
+	for end, window := sc.seam, int64(firstWindow); end > logStart; window = min(4*window, maxWindow) {
 		start := max(end-window, logStart)
 		batches, err := sc.read(ctx, leader, start, end)
 		if err != nil {

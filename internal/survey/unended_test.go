@@ -57,7 +57,7 @@ func TestTransactionsWithoutAnEnd(t *testing.T) {
 			log:  map[int64]written{0: {8, 0, data.attributes}, 2190: data},
 			want: "inconsistent producer 8 at the offsets 0 to 9 (records: 10), producer 7 at the offsets 2190 to 2199 (records: 10) <nil>",
 		},
-		"records of an hour ago are not read": {log: map[int64]written{0: data}, age: 2000, want: none},
+		"records of hours ago are not read": {log: map[int64]written{0: data}, age: 20_000, want: none},
 		"no epoch begins at the local start":  {log: map[int64]written{2190: data}, localStart: 2300, want: none},
 		"the cluster has no transactions": {log: map[int64]written{2190: data}, want: none, change: func(c *cluster) {
 			c.edit = func(_ int32, req kmsg.Request, resp kmsg.Response) {
@@ -66,7 +66,7 @@ func TestTransactionsWithoutAnEnd(t *testing.T) {
 				}
 			}
 		}},
-		"remote storage fails": {want: "intact <nil> offset 2136: " + kerr.UnknownServerError.Error(), change: func(c *cluster) {
+		"remote storage fails": {want: "intact <nil> offset 2184: " + kerr.UnknownServerError.Error(), change: func(c *cluster) {
 			c.fetch = func(_ int32, offset int64) fetched {
 				if offset < 2200 {
 					return failure(kerr.UnknownServerError)
