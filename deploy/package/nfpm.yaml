@@ -17,6 +17,7 @@ contents:
   - {src: "dist/tiergate-linux-${GOARCH}", dst: /usr/bin/tiergate, expand: true, file_info: {mode: 0755}}
   - {src: "dist/tiergate-loadtest-linux-${GOARCH}", dst: /usr/bin/tiergate-loadtest, expand: true, file_info: {mode: 0755}}
   - {src: deploy/systemd/tiergate.service, dst: /usr/lib/systemd/system/tiergate.service, file_info: {mode: 0644}}
+  - {src: deploy/replication/probe-proxy, dst: /usr/lib/tiergate/probe-proxy, file_info: {mode: 0755}}
   - {src: deploy/package/tiergate.yaml, dst: /etc/tiergate/tiergate.yaml, type: config|noreplace, packager: rpm, file_info: {mode: 0644}}
   - {src: deploy/package/tiergate.yaml, dst: /usr/share/tiergate/tiergate.yaml, packager: deb, file_info: {mode: 0644}}
   - {dst: /etc/tiergate, type: dir, packager: deb, file_info: {mode: 0755}}
@@ -27,6 +28,7 @@ contents:
   - {src: "docs/*", dst: /usr/share/doc/tiergate/docs/, file_info: {mode: 0644}}
   - {src: "*.md", dst: /usr/share/doc/tiergate/, file_info: {mode: 0644}}
   - {src: "deploy/prepare/*", dst: /usr/share/doc/tiergate/deploy/prepare/, file_info: {mode: 0644}}
+  - {src: "deploy/replication/*", dst: /usr/share/doc/tiergate/deploy/replication/, file_info: {mode: 0644}}
   - {src: "deploy/chart/examples/*", dst: /usr/share/doc/tiergate/deploy/chart/examples/, file_info: {mode: 0644}}
   - {src: deploy/chart/values.yaml, dst: /usr/share/doc/tiergate/deploy/chart/values.yaml, file_info: {mode: 0644}}
   - {src: "deploy/kubernetes/*", dst: /usr/share/doc/tiergate/deploy/kubernetes/, file_info: {mode: 0644}}
