@@ -5,4 +5,8 @@
 // with "alone-" is left out of each run, and shows what Kafka does alone.
 //
 // The release tier adds other protocols, faults, and Aiven's plug-in, and the night adds other versions.
+//
+// TestHistoriesBesideKafka prints the steps of each history that ends worse than its twin. This runs fewer, or other ones:
+//
+//	go test ./internal/e2e/prepare -timeout 1h -v -run TestHistoriesBesideKafka -histories 40 -seed 2
 package prepare
