@@ -83,6 +83,13 @@ func (b *BrokerVersions) Add(key, lowest, highest int16) {
 	}
 }
 
+// MetadataManagerClass is the config that names a broker's RemoteLogMetadataManager. TopicBasedManager is its default,
+// and writes RemoteLogMetadata. Source: RemoteLogManagerConfig.
+const (
+	MetadataManagerClass = "remote.log.metadata.manager.class.name"
+	TopicBasedManager    = "org.apache.kafka.server.log.remote.metadata.storage.TopicBasedRemoteLogMetadataManager"
+)
+
 // RemoteLogMetadata is the topic of TopicBasedRemoteLogMetadataManager.
 const RemoteLogMetadata = "__remote_log_metadata"
 

@@ -16,14 +16,8 @@ import (
 	"tiergate/codec"
 )
 
-const (
-	// metadataManagerClass is the config that names a broker's RemoteLogMetadataManager, and
-	// defaultManager its default, which writes the topic (RemoteLogManagerConfig).
-	metadataManagerClass = "remote.log.metadata.manager.class.name"
-	defaultManager       = "org.apache.kafka.server.log.remote.metadata.storage.TopicBasedRemoteLogMetadataManager"
-	// checkPatience bounds how long CheckTieredOffsets reads. 500,000 records take a second.
-	checkPatience = 30 * time.Second
-)
+// checkPatience bounds how long CheckTieredOffsets reads. 500,000 records take a second.
+const checkPatience = 30 * time.Second
 
 // CheckTieredOffsets reads __remote_log_metadata to its end, as a Cluster with TieredOffsets does after Start. It
 // returns the problems that it finds, with advice. It blocks for at most 30 s plus one RequestTimeout for each
@@ -67,13 +61,13 @@ func (c *Cluster) otherManager(ctx context.Context, nodeID int32) error {
 	defer cancel()
 	name := strconv.Itoa(int(nodeID))
 	resps, _ := describeConfigs(ctx, c.client.Broker(int(nodeID)), kmsg.ConfigResourceTypeBroker,
-		[]string{name}, []string{metadataManagerClass})
-	class, said := configValue(resps[name], metadataManagerClass)
-	if !said || class == defaultManager {
+		[]string{name}, []string{codec.MetadataManagerClass})
+	class, said := configValue(resps[name], codec.MetadataManagerClass)
+	if !said || class == codec.TopicBasedManager {
 		return nil
 	}
 	return UnreadableError{fmt.Errorf("node %d has %s=%s: what is uploaded is not in the topic %s; only %s writes it",
-		nodeID, metadataManagerClass, class, codec.RemoteLogMetadata, defaultManager)}
+		nodeID, codec.MetadataManagerClass, class, codec.RemoteLogMetadata, codec.TopicBasedManager)}
 }
 
 // readOnce reads the topic until its end was seen, and returns what it found.

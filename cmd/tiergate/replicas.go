@@ -16,17 +16,18 @@ type ReplicasCmd struct{ replicas.Options }
 func (c *ReplicasCmd) Help() string {
 	return `Requests the offsets of every replica of the topics with remote storage, and prints one line per replica: ` +
 		`whether it is in sync, the offsets of its log start, local start and end, its lag in records, and its state. ` +
+		`It also compares the uploads with __remote_log_metadata, which needs READ on that topic. ` +
 		`Problems come first, with what to do. The command changes nothing, and needs no proxy.
 
 States:
 
     damaged       as leader it deletes remote data
-    unreadable    its broker fails to read its remote segments, or they or their metadata are gone (needs --read)
+    unreadable    its remote segments or their metadata are gone, or its broker fails to read them (needs --read)
     inconsistent  as leader it stalls read_committed consumers, or gives them aborted records (needs --read)
-    suspect       its log start is above the leader's, or it counts records as uploaded that are not (needs --read)
+    suspect       its log start is above the leader's, or it counts records as uploaded that are not
     unknown       it could not be checked: its broker is down, it is offline, or a permission is missing
     building      it is empty and not in sync, and has not downloaded the leader epochs yet
-    intact        it has the leader epochs of the whole log; the output says if the remote log was not checked
+    intact        it has the leader epochs of the whole log, and the remote log has all that it counts as uploaded
 
 With --json, each line is an object with the keys topic, partition, replica, leader, in_sync, log_start, local_log_start, end, lag, ` +
 		`state, damaged and remote_log_checked. A value that is not known is null, and so is leader if the partition has none. ` +
@@ -46,9 +47,9 @@ Examples:
 
 Exit codes:
 
-    0   no problem; replicas may be building or not in sync
+    0   no problem; replicas may be building or not in sync. Before Kafka 3.9, or with another metadata manager, the remote log is not checked
     1   no broker can be reached, or a topic or the node does not exist
-    2   a replica is neither intact nor building, a partition has no leader or has lost uploads, or this user may not describe all topics
+    2   a replica is neither intact nor building, a partition has no leader or has lost uploads, a remote log could not be checked, or this user may not describe all topics
     64  invalid command line`
 }
 

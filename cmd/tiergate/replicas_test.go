@@ -35,7 +35,7 @@ func TestReplicas(t *testing.T) {
 	t.Parallel()
 	cluster := startSim(t, sim.Options{Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled})
 	wantReplicas(t, cluster, nil, program.ExitOK,
-		"The remote log was not checked. To check it, add --read.\n21 replicas: 21 intact; 0 not in sync.\n")
+		"Checked: offsets and leader epochs. The remote log of 7 partitions was not checked.\n21 replicas: 21 intact; 0 not in sync.\n")
 	wantReplicas(t, cluster, []string{"-t", "sessions"}, program.ExitOK, "No topic with remote storage was found.\n")
 	wantReplicas(t, cluster, []string{"-t", "order"}, program.ExitFault, `topic "order": UNKNOWN_TOPIC_OR_PARTITION`)
 
@@ -67,7 +67,7 @@ orders          0        0    leader      yes   intact          0         3000  
 	if err := cluster.SetOutOfSync("orders", 0, 0, 2); err != nil {
 		t.Fatal(err)
 	}
-	wantReplicas(t, cluster, []string{"-t", "orders"}, program.ExitIncomplete, "No intact replica is in sync, so do not remove it yet.", "when that one is in sync.\n\nTOPIC", "2 not in sync")
+	wantReplicas(t, cluster, []string{"-t", "orders"}, program.ExitIncomplete, "No intact replica is in sync, so do not remove it yet.", "when that one is in sync.\nWARNING: the remote log", "\n\nTOPIC", "2 not in sync")
 }
 
 func TestReplicasWithoutDescribeConfigs(t *testing.T) {
@@ -85,7 +85,7 @@ func TestReplicasReadThroughOneNode(t *testing.T) {
 		}
 	}
 	wantReplicas(t, cluster, []string{"--node", "1", "--read", "--sample", "2"}, program.ExitOK,
-		"the cluster has no topic __remote_log_metadata. That is normal", "READ\nclicks ", " ok\norders ", " skipped\norders ", " -\npayments ", " ok\n",
+		"the cluster has no topic __remote_log_metadata, so the brokers use another", "READ\nclicks ", " ok\norders ", " skipped\norders ", " -\npayments ", " ok\n",
 		"The remote log of 7 partitions was not checked.\n7 replicas on node 1: 7 intact; 0 not in sync. Reads of remote storage: 2 ok, 0 failed, 1 skipped.\n")
 	wantReplicas(t, cluster, []string{"-t", "clicks", "--read"}, program.ExitOK, "Remote storage was not read")
 	wantReplicas(t, cluster, []string{"--node", "7"}, program.ExitFault, "node 7 is not in the broker list")
@@ -111,24 +111,23 @@ func TestReplicasWarnsOfTheMetadataTopic(t *testing.T) {
 	cluster := startSim(t, sim.Options{Brokers: 1, Topics: append(sim.SampleTopics(), sim.Topic{
 		Name: codec.RemoteLogMetadata, Partitions: []*tierlog.Log{tierlog.New(0)}, Configs: map[string]string{"retention.ms": "1000"},
 	})})
-	wantReplicas(t, cluster, nil, program.ExitOK,
-		"WARNING: __remote_log_metadata has a single replica in 1 of 1 partitions.", "WARNING: __remote_log_metadata has retention.ms=1000.", "7 intact")
+	wantReplicas(t, cluster, []string{"-t", "clicks"}, program.ExitOK,
+		"WARNING: __remote_log_metadata has a single replica in 1 of 1 partitions.", "WARNING: __remote_log_metadata has retention.ms=1000.", "1 intact")
+	wantReplicas(t, cluster, nil, program.ExitIncomplete, "the metadata topic has no segment for the offsets 0 to 4199", "4 unknown, 3 intact")
 }
 
 func TestReplicasCannotReadTheMetadataTopic(t *testing.T) {
 	t.Parallel()
-	for cause, want := range map[*kerr.Error]struct {
-		code         int
-		line, states string
-	}{
-		kerr.RequestTimedOut:          {program.ExitIncomplete, "PROBLEM: the remote log of 1 partition could not be checked", "1 replica: 1 unknown;"},
-		kerr.TopicAuthorizationFailed: {program.ExitOK, "WARNING: the remote log of 1 partition could not be checked", "1 replica: 1 intact;"},
+	for cause, remedy := range map[*kerr.Error]string{
+		kerr.RequestTimedOut:          "Run this command again.",
+		kerr.TopicAuthorizationFailed: "Grant READ on __remote_log_metadata.",
 	} {
 		cluster := startSim(t, sim.Options{Brokers: 1, Topics: append(sim.SampleTopics(), sim.Topic{
 			Name: codec.RemoteLogMetadata, Partitions: []*tierlog.Log{tierlog.New(0)},
 		})})
 		cluster.Kfake().Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.ListOffsets}, Topic: codec.RemoteLogMetadata, Err: cause, Count: -1})
-		wantReplicas(t, cluster, []string{"-t", "clicks", "--read"}, want.code, want.line, cause.Message, want.states)
+		wantReplicas(t, cluster, []string{"-t", "clicks"}, program.ExitIncomplete,
+			"PROBLEM: the remote log of 1 partition could not be checked", cause.Message, remedy, "1 replica: 1 unknown;")
 	}
 }
 

@@ -38,9 +38,9 @@ func TestReplicasOfHiddenTopics(t *testing.T) {
 	hide(cluster, "sessions") // it has no remote storage
 	wantReplicas(t, cluster, nil, program.ExitOK, "21 replicas: 21 intact; 0 not in sync.\n")
 
-	hide(cluster, "payments", "sensors", "tiergate-probe", codec.RemoteLogMetadata)
+	hide(cluster, "payments", "sensors", "tiergate-probe")
 	wantReplicas(t, cluster, nil, program.ExitIncomplete, "PROBLEM: this user may not describe 2 topics: payments, sensors.",
-		"WARNING: the replicas and retention of __remote_log_metadata could not be checked", "12 intact; 0 not in sync. Not checked: 2 hidden topics.\n")
+		"12 intact; 0 not in sync. Not checked: 2 hidden topics.\n")
 	var out, stderr strings.Builder
 	code := run([]string{"replicas", "-b", cluster.Addresses()[0], "--json"}, program.Stop{Soon: t.Context(), Now: t.Context()}, &out, &stderr)
 	if code != program.ExitIncomplete || strings.Count(out.String(), "\n") != 12 || !strings.Contains(stderr.String(), "may not describe 2 topics") {
@@ -51,6 +51,9 @@ func TestReplicasOfHiddenTopics(t *testing.T) {
 
 	cluster.Kfake().Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.DescribeLogDirs}, Err: kerr.ClusterAuthorizationFailed, Count: -1})
 	wantReplicas(t, cluster, []string{"-t", "ord*"}, program.ExitOK, "9 intact; 0 not in sync.\n")
+	hide(cluster, codec.RemoteLogMetadata)
+	wantReplicas(t, cluster, []string{"-t", "ord*"}, program.ExitIncomplete,
+		"Grant READ on __remote_log_metadata.", "WARNING: the replicas and retention of __remote_log_metadata could not be checked", "9 unknown")
 	hide(cluster, "orders", "clicks")
 	wantReplicas(t, cluster, nil, program.ExitIncomplete, "PROBLEM: this user may not describe all topics, and could not list the others (node 0: CLUSTER_AUTH",
 		"No topic with remote storage was found. Not checked: the topics that this user may not describe.\n")

@@ -74,7 +74,7 @@ const (
 	SegmentsDeleted Reason = "segments_deleted"
 	// RemoteGap: other remote segments are deleted, so the remote log has a gap that no move of the log start repairs without a loss.
 	RemoteGap Reason = "remote_gap"
-	// RemoteLogUnread: its offsets are sound, but the comparison with __remote_log_metadata has failed for a cause that can pass.
+	// RemoteLogUnread: its offsets are sound, but the comparison with __remote_log_metadata has failed.
 	RemoteLogUnread Reason = "remote_log_unread"
 	// StaleRemoteEnd: it counts offsets as uploaded whose records a truncation has removed, until its broker restarts.
 	StaleRemoteEnd Reason = "stale_remote_end"

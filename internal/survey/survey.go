@@ -56,6 +56,9 @@ type Options struct {
 	// RemoteLog compares what each replica counts as uploaded with __remote_log_metadata. It needs READ on that topic, and
 	// reads the topic from its beginning. It is the last step, so a large topic takes no time from the others.
 	RemoteLog bool
+	// Earlier is the result of an earlier survey with RemoteLog. A partition keeps that verdict about its remote log until its
+	// leader changes, which saves reading the metadata topic.
+	Earlier []*Partition
 }
 
 // Step is a part of a survey that can take long.
@@ -139,7 +142,7 @@ func (s *survey) take(ctx context.Context, topics []string) ([]*Partition, error
 	}
 	if s.opts.RemoteLog {
 		s.readRepairConfigs(ctx, all)
-		s.checkRemoteLogs(ctx, all)
+		s.checkRemoteLogs(ctx, s.adoptEarlier(all))
 		markUnread(all)
 	}
 	return all, err

@@ -6,7 +6,6 @@ package survey
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -26,11 +25,8 @@ const (
 // metadataTries is how often in a row a request for the metadata topic may fail.
 const metadataTries = 3
 
-// These are causes of Partition.RemoteLogErr for which an operator can do something.
-var (
-	ErrNoMetadataTopic = remotemetadata.ErrNoTopic
-	ErrOutOfTime       = errors.New("the time was too short to read " + codec.RemoteLogMetadata)
-)
+// ErrOutOfTime is the Partition.RemoteLogErr that a later deadline cures.
+var ErrOutOfTime = errors.New("the time was too short to read " + codec.RemoteLogMetadata)
 
 var (
 	errNoLeader     = errors.New("no leader has returned its offsets")
@@ -67,12 +63,14 @@ func (s *survey) checkRemoteLogs(ctx context.Context, all []*Partition) {
 			q.partition.concludeRemoteLog(q.got.Offset)
 		}
 	}
+	s.explainByManager(ctx, partitions)
 }
 
-// markUnread makes intact replicas Unknown if their remote log could not be checked this time.
+// markUnread makes intact replicas Unknown if their remote log could not be checked. If the leader is the cause, that has a
+// finding of its own, and its repair needs to know which followers are sound.
 func markUnread(all []*Partition) {
 	for _, p := range all {
-		if p.RemoteLogErr == nil || rulesOutCheck(p.RemoteLogErr) {
+		if !p.LacksRemoteLogCheck() || errors.Is(p.RemoteLogErr, errNoLeader) || errors.Is(p.RemoteLogErr, errUnsoundLead) {
 			continue
 		}
 		for _, r := range p.Replicas {
@@ -85,17 +83,9 @@ func markUnread(all []*Partition) {
 	}
 }
 
-// rulesOutCheck reports whether another run would fail in the same way. The cause is then in the cluster's setup, or has a
-// finding of its own. Otherwise a healthy cluster with such a setup could never pass.
-func rulesOutCheck(err error) bool {
-	if _, isGap := errors.AsType[Gap](err); isGap {
-		return true
-	}
-	causes := []error{
-		ErrNoMetadataTopic, kerr.TopicAuthorizationFailed, errNoTieredEnds, remotemetadata.ErrHeadLost, remotemetadata.ErrUnreadable,
-		tiered.ErrFull, errNoLeader, errUnsoundLead,
-	}
-	return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
+// LacksRemoteLogCheck reports whether Options.RemoteLog has failed, in a cluster in which it can work.
+func (p *Partition) LacksRemoteLogCheck() bool {
+	return p.RemoteLogErr != nil && !errors.Is(p.RemoteLogErr, ErrOtherManager) && !errors.Is(p.RemoteLogErr, errNoTieredEnds)
 }
 
 // readTieredEnds requests -5 of the replicas, and returns the partitions that can be compared with the metadata topic.

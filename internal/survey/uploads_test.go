@@ -28,6 +28,8 @@ type metadataTopic struct {
 	code, fetchCode int16
 	leaderless      bool
 	onFetch         func()
+	// manager is the class that the brokers name. Without one, they deny the request.
+	manager string
 }
 
 // add records segments such as "0-999 0@0 deleted": offsets, leader epochs with their starts, and a state other than finished.
@@ -84,6 +86,16 @@ func (m *metadataTopic) broker(id int32) kmsg.Requestor {
 			}
 			topic := kmsg.ListOffsetsResponseTopic{Topic: name, Partitions: []kmsg.ListOffsetsResponseTopicPartition{p}}
 			return &kmsg.ListOffsetsResponse{Topics: []kmsg.ListOffsetsResponseTopic{topic}}, nil
+		case *kmsg.DescribeConfigsRequest:
+			if req.Resources[0].ResourceType != kmsg.ConfigResourceTypeBroker {
+				break
+			}
+			broker := kmsg.DescribeConfigsResponseResource{ErrorCode: kerr.ClusterAuthorizationFailed.Code}
+			if m.manager != "" {
+				broker.ErrorCode = 0
+				broker.Configs = []kmsg.DescribeConfigsResponseResourceConfig{{Name: codec.MetadataManagerClass, Value: &m.manager}}
+			}
+			return &kmsg.DescribeConfigsResponse{Resources: []kmsg.DescribeConfigsResponseResource{broker}}, nil
 		case *kmsg.FetchRequest:
 			m.onFetch()
 			if err := ctx.Err(); err != nil {
@@ -155,20 +167,30 @@ func TestRemoteLog(t *testing.T) {
 		}, "unknown changing, unknown changing, unknown changing", "no result"},
 		"a healthy leader that has just started": {whole, func(m *metadataTopic) { m.setTiered(-1, -1, 1) }, intact, "checked"},
 
-		"no record of the first":                   {second + "," + third, nil, intact, "no segment for the offsets 0 to 999"},
-		"only a failed copy":                       {first + " failed," + second + "," + third, nil, intact, "no segment for the offsets 0 to 999"},
+		"no record of the first":                   {second + "," + third, nil, unread, "no segment for the offsets 0 to 999"},
+		"only a failed copy":                       {first + " failed," + second + "," + third, nil, unread, "no segment for the offsets 0 to 999"},
 		"a deletion of a part":                     {first + " deleted," + third, nil, gap, "gap 0 to 2200"},
 		"a gap in the middle":                      {first + "," + second + " deleted," + third, nil, gap, "gap 1000 to 2200"},
-		"no record of the middle":                  {first + "," + third, nil, intact, "no segment for the offsets 1000 to 2199"},
+		"no record of the middle":                  {first + "," + third, nil, unread, "no segment for the offsets 1000 to 2199"},
 		"a deletion behind a gap without a record": {"500-999 0@500," + second + " deleted," + third, nil, gap, "gap 1000 to 2200"},
 		"retention during the check, and no record of the rest": {first + " deleted," + third, func(m *metadataTopic) {
 			m.onFetch = func() { m.logs[1].DeleteRecords(1000) }
-		}, intact, "no segment for the offsets 1000 to 2199"},
+		}, unread, "no segment for the offsets 1000 to 2199"},
 		"another manager":          {whole, func(m *metadataTopic) { m.code = kerr.UnknownTopicOrPartition.Code }, intact, "has no topic"},
-		"an unused topic":          {whole, func(m *metadataTopic) { m.records = nil }, intact, "no segment for the offsets 0 to 2799"},
-		"no READ":                  {allDeleted, func(m *metadataTopic) { m.fetchCode = kerr.TopicAuthorizationFailed.Code }, intact, "AUTHORIZATION"},
+		"an unused topic":          {whole, func(m *metadataTopic) { m.records = nil }, unread, "no segment for the offsets 0 to 2799"},
+		"no READ":                  {allDeleted, func(m *metadataTopic) { m.fetchCode = kerr.TopicAuthorizationFailed.Code }, unread, "AUTHORIZATION"},
 		"no leader of the topic":   {allDeleted, func(m *metadataTopic) { m.leaderless = true }, unread, "it has no leader"},
-		"a topic with a lost head": {allDeleted, func(m *metadataTopic) { m.start = 1 }, intact, "first records are deleted"},
+		"a topic with a lost head": {allDeleted, func(m *metadataTopic) { m.start = 1 }, unread, "first records are deleted"},
+		"no topic of the default manager": {whole, func(m *metadataTopic) {
+			m.manager, m.code = codec.TopicBasedManager, kerr.UnknownTopicOrPartition.Code
+		}, unread, "has no topic"},
+		"another manager, and an unused topic": {whole, func(m *metadataTopic) {
+			m.manager, m.records = "Other", nil
+		}, intact, "another metadata manager, Other"},
+		"another manager, and no DESCRIBE": {whole, func(m *metadataTopic) {
+			m.manager, m.code = "Other", kerr.TopicAuthorizationFailed.Code
+		}, intact, "another metadata manager, Other"},
+		"another manager that writes the topic": {allDeleted, func(m *metadataTopic) { m.manager = "Other" }, deleted, "deleted 0 to 2800"},
 		"a large topic": {allDeleted, func(m *metadataTopic) {
 			m.onFetch = func() { <-time.After(4 * time.Second) }
 		}, unread, "the time was too short"},
@@ -193,11 +215,11 @@ func TestRemoteLog(t *testing.T) {
 		},
 		"such a leader, and a newer history at its log start": {
 			"1000-1199 2@1000,1200-2199 1@1200," + third, builtAfterRetention,
-			intact, "no segment for the offsets 1100 to 1199",
+			unread, "no segment for the offsets 1100 to 1199",
 		},
 		"an older history at the log start": {"1000-1199 0@1000,1200-2199 1@1200," + third, func(m *metadataTopic) {
 			m.logs[1].DeleteRecords(1100)
-		}, intact, "no segment for the offsets 1100 to 1199"},
+		}, unread, "no segment for the offsets 1100 to 1199"},
 
 		"uploads beyond the log end":            {whole + ",3000-3499 1@3000", nil, intact, "lost 3000 to 3500"},
 		"-5 that one of two histories confirms": {whole + ",2700-2799 1@2700", nil, intact, "checked"},
@@ -240,6 +262,42 @@ func TestRemoteLog(t *testing.T) {
 					t.Errorf("got %s; %s\nwant %s; %s", states, result, c.states, c.result)
 				}
 			})
+		})
+	}
+}
+
+// A later survey repeats the verdict without a read, until the leader or the lost offsets change.
+func TestEarlierVerdicts(t *testing.T) {
+	const rest, deleted = ",1000-2199 1@1000,2200-2799 2@2200", "unreadable segments_deleted"
+	for name, c := range map[string]struct {
+		first  string
+		change func(m *metadataTopic)
+		state  string
+		reads  bool
+	}{
+		"an upload":        {"0-999 0@0", func(m *metadataTopic) { m.logs[1].Upload(2899) }, "intact", false},
+		"retention":        {"0-999 0@0", func(m *metadataTopic) { m.logs[1].DeleteRecords(1000) }, "intact", false},
+		"an election":      {"0-999 0@0", func(m *metadataTopic) { m.epoch++ }, "intact", true},
+		"deleted segments": {"0-999 0@0 deleted", func(*metadataTopic) {}, deleted, false},
+		"their repair":     {"0-999 0@0 deleted", func(m *metadataTopic) { m.logs[1].DeleteRecords(1000) }, "intact", true},
+		"lost metadata":    {"0-999 0@0 failed", func(*metadataTopic) {}, "unknown remote_log_unread", false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			m := &metadataTopic{cluster: newCluster(), onFetch: func() {}}
+			m.add(c.first + rest)
+			take := func(earlier []*Partition) []*Partition {
+				all, err := newSurvey(m.broker(1), m.broker, Options{RemoteLog: true, Earlier: earlier}).take(t.Context(), []string{"t"})
+				if err != nil {
+					t.Fatal(err)
+				}
+				return all
+			}
+			earlier, reads := take(nil), false
+			c.change(m)
+			m.onFetch = func() { reads = true }
+			if got := statesOf(take(take(earlier))[0]); got != c.state+", "+c.state+", "+c.state || reads != c.reads {
+				t.Errorf("%s: got %s, and reads: %t; want %s, and %t", name, got, reads, c.state, c.reads)
+			}
 		})
 	}
 }

@@ -38,8 +38,8 @@ func earlyStart(c *lab) {
 	c.Must(c.Node(2).Start(c.Ctx))
 	c.awaitAllInSync()
 
-	if output, code := c.tiergate("replicas", "-b", c.Node(1).Address(), "--topic", p.topic); code != 0 || !strings.Contains(output, unchecked) {
-		c.T.Errorf("without --read: exit code %d, want 0 and %q:\n%s", code, unchecked, output)
+	if output, code := c.tiergate("replicas", "-b", c.Node(1).Address(), "--topic", p.topic); code != 2 {
+		c.T.Errorf("without --read: exit code %d, want 2:\n%s", code, output)
 	}
 	steps := c.steps(p.topic+","+expiring.topic, "early-0 has lost the offsets 0 to 89 in remote storage, and Kafka will not upload them again. "+
 		"The leader, node 3, still has them on its disk from offset 0 on.")
@@ -60,8 +60,6 @@ func earlyStart(c *lab) {
 	c.wantRecords(p)
 	c.noAlarmDuringRetention(expiring)
 }
-
-const unchecked = "The remote log was not checked. To check it, add --read."
 
 // expiringPartition returns a partition whose retention keeps about two remote segments, and has deleted some.
 func (c *lab) expiringPartition(topic string) *partition {

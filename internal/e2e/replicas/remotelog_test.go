@@ -16,7 +16,7 @@ import (
 	"tiergate/internal/testkit/stand"
 )
 
-// TestRemoteLogFaults checks the verdict of tiergate replicas --read after two ordinary operations.
+// TestRemoteLogFaults checks the verdict of tiergate replicas after two ordinary operations.
 func TestRemoteLogFaults(t *testing.T) {
 	stand.Tier(t, stand.Release)
 	c := launch(t, replication.Options{Version: *disksVersionFlag, Mode: replication.Off})
@@ -92,6 +92,13 @@ func tieringOffAndOn(c *lab) {
 	kept, elected, givenUp, alone := offAndOn("kept", 2), offAndOn("elected", 2, 1), offAndOn("given-up", 2), offAndOn("alone", 2)
 	const problem = "has lost the offsets 0 to 89 in remote storage"
 
+	// The plain command finds the loss before the restart that makes it final, and passes a topic without that history.
+	healthy := c.createTopic("always-on", 1, smallSegment, 2, 1)[0]
+	c.fill(healthy, 10, smallBatch, smallRecord)
+	c.wantPending(healthy, lostEnd)
+	c.wantPlainVerdict(elected, 2, problem)
+	c.wantPlainVerdict(healthy, 0, "Checked: offsets, leader epochs and the remote log's metadata.\n2 replicas: 2 intact")
+
 	// All steps, and each of them twice.
 	steps := c.steps(givenUp.topic, problem)
 	for _, step := range steps {
@@ -133,6 +140,14 @@ func tieringOffAndOn(c *lab) {
 	}
 
 	c.refusesAnotherTopic(givenUp.topic, only("delete", steps))
+}
+
+// wantPlainVerdict runs tiergate replicas without --read.
+func (c *lab) wantPlainVerdict(p *partition, wantCode int, want string) {
+	c.T.Helper()
+	if output, code := c.tiergate("replicas", "-b", c.Node(1).Address(), "--topic", p.topic); code != wantCode || !strings.Contains(output, want) {
+		c.T.Errorf("%v: exit code %d, want %d and %q:\n%s", p, code, wantCode, want, output)
+	}
 }
 
 // refusesAnotherTopic creates a topic again, and shows that the deletions which were printed for the old one leave it alone.

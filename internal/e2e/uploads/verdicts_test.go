@@ -160,12 +160,16 @@ func (p *pair) testHidden(t *testing.T) {
 	p.create(t, "hidden", 1, map[string]string{"remote.storage.enable": "true"})
 	p.want(t, 2, "may not describe all topics.*No topic with remote storage was found. Not checked", p.as(t, "none")...)
 
-	acls, err := p.Admin().CreateACLs(t.Context(), kadm.NewACLs().Allow("User:some").AllowHosts().Operations(kadm.OpDescribe).
-		Clusters().Topics("remote", "rolled", "epochs", "spread").ResourcePatternType(kadm.ACLPatternLiteral))
-	must(t, err)
-	for _, acl := range acls {
-		must(t, acl.Err)
+	allow := func(what *kadm.ACLBuilder) {
+		acls, err := p.Admin().CreateACLs(t.Context(), what.Allow("User:some").AllowHosts().ResourcePatternType(kadm.ACLPatternLiteral))
+		must(t, err)
+		for _, acl := range acls {
+			must(t, acl.Err)
+		}
 	}
+	allow(kadm.NewACLs().Operations(kadm.OpDescribe).Clusters().Topics("remote", "rolled", "epochs", "spread"))
+	p.want(t, 2, "Grant READ on __remote_log_metadata.*2 unknown", p.as(t, "some", "-t", "remote")...)
+	allow(kadm.NewACLs().Operations(kadm.OpRead).Topics("__remote_log_metadata"))
 	p.want(t, 2, "may not describe 1 topic: hidden.*4 intact; 0 not in sync. Not checked: 1 hidden topic", p.as(t, "some")...)
 	p.want(t, 0, "2 intact", p.as(t, "some", "-t", "remote")...)
 	p.want(t, 2, "--read needs READ on the topic.*2 unknown", p.as(t, "some", "-t", "remote", "--read")...)

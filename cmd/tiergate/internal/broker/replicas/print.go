@@ -28,8 +28,8 @@ func (r report) text(size terminal.Size) string {
 
 // footer ends with the summary.
 func (r report) footer(size terminal.Size) string {
-	if caveat := r.remoteLogCaveat(); caveat != "" {
-		return size.Wrap(caveat) + size.Wrap(r.summary())
+	if scope := r.scope(); scope != "" {
+		return size.Wrap(scope) + size.Wrap(r.summary())
 	}
 	return size.Wrap(r.summary())
 }

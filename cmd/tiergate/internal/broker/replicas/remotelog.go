@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -134,18 +135,12 @@ func (r report) staleRestarts() (steps []next.Step) {
 	return steps
 }
 
-// uncheckedRemoteLogs returns a line for each kind of cause for which --read could not check remote logs.
+// uncheckedRemoteLogs returns a line for each kind of cause for which remote logs could not be checked.
 // A partition without a leader, or one that needs a restore, has its own message.
 func (r report) uncheckedRemoteLogs() []string {
-	isUnread := func(one row) bool { return one.Reason == survey.RemoteLogUnread }
-	unread := r.partitionsWith(isUnread)
-	others := r.partitionsWith(func(one row) bool { return one.of.RemoteLogErr != nil && !one.lacksLeader() && !one.needsRestore() })
-	explained := map[*survey.Partition]bool{}
-	for _, p := range unread {
-		explained[p] = true
-	}
-	others = slices.DeleteFunc(others, func(p *survey.Partition) bool { return explained[p] })
-	return slices.Concat(uncheckedLines("PROBLEM", unread), uncheckedLines("WARNING", others))
+	failed := r.partitionsWith(func(one row) bool { return one.of.LacksRemoteLogCheck() && !one.lacksLeader() && !one.needsRestore() })
+	ruledOut := r.partitionsWith(func(one row) bool { return one.of.RemoteLogErr != nil && !one.of.LacksRemoteLogCheck() })
+	return slices.Concat(uncheckedLines("PROBLEM", failed), uncheckedLines("WARNING", ruledOut))
 }
 
 func uncheckedLines(label string, partitions []*survey.Partition) (lines []string) {
@@ -174,9 +169,11 @@ func remedyFor(err error) string {
 		return "Unless the brokers use another metadata manager, that topic has lost records or the segments are gone. " +
 			"Then copy the records that can still be read to another topic, before any restart or election."
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
-		return "That needs READ on " + codec.RemoteLogMetadata + "."
-	case errors.Is(err, survey.ErrNoMetadataTopic):
-		return "That is normal if the brokers use another metadata manager."
+		return "Grant READ on " + codec.RemoteLogMetadata + ". If the brokers use another metadata manager, grant DESCRIBE_CONFIGS on the cluster instead."
+	case errors.Is(err, survey.ErrOtherManager):
+		return "tiergate cannot read that manager's metadata."
+	case errors.Is(err, remotemetadata.ErrNoTopic):
+		return "The brokers create that topic soon after their first start. If it was deleted, see \"Lost metadata\" in docs/replicas.md."
 	case errors.Is(err, survey.ErrOutOfTime), errors.Is(err, context.DeadlineExceeded):
 		return "Run this command again with a longer --timeout."
 	case errors.Is(err, remotemetadata.ErrNoLeader):
@@ -187,14 +184,17 @@ func remedyFor(err error) string {
 	return ""
 }
 
-// remoteLogCaveat returns a sentence if the word "intact" does not cover the remote log of some replicas.
-func (r report) remoteLogCaveat() string {
-	unchecked := r.partitionsWith(func(one row) bool { return one.State == survey.Intact && !one.of.RemoteLogChecked })
+// scope says what the word "intact" covers, or returns "" if no replica has that state.
+func (r report) scope() string {
+	intact := r.partitionsWith(func(one row) bool { return one.State == survey.Intact })
+	unchecked := r.partitionsWith(func(one row) bool { return !one.of.RemoteLogChecked })
 	switch {
-	case len(unchecked) == 0:
+	case len(intact) == 0:
 		return ""
-	case !r.read:
-		return "The remote log was not checked. To check it, add --read."
+	case len(unchecked) > 0:
+		return fmt.Sprintf("Checked: offsets and leader epochs. The remote log of %s was not checked.", program.Count(len(unchecked), "partition"))
+	case !r.checkedAt.IsZero():
+		return fmt.Sprintf("Checked: offsets and leader epochs now, and the remote log's metadata at %s.", r.checkedAt.Format(time.TimeOnly))
 	}
-	return fmt.Sprintf("The remote log of %s was not checked.", program.Count(len(unchecked), "partition"))
+	return "Checked: offsets, leader epochs and the remote log's metadata."
 }

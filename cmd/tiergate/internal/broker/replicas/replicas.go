@@ -30,7 +30,7 @@ type Options struct {
 	BootstrapServers []string      `required:"" short:"b" aliases:"bootstrap-server" placeholder:"HOST:PORT" help:"Brokers, or tiergate's bootstrap address."`
 	Topic            []string      `placeholder:"TOPIC" short:"t" help:"Topics to list, by name or with * and ?; may be repeated. Default: all with remote storage."`
 	Node             *int32        `placeholder:"ID" help:"List only the replicas on this node."`
-	Read             bool          `help:"Also read the oldest and the newest batch that is only in remote storage, through each replica's own broker, compare the replicas' transactions, and check the remote log for deleted segments. Needs READ on the topics and on __remote_log_metadata."`
+	Read             bool          `help:"Also read the oldest and the newest batch that is only in remote storage, through each replica's own broker, and compare the replicas' transactions. Needs READ on the topics."`
 	Sample           int           `default:"10" placeholder:"N" help:"Maximum number of replicas that --read reads through one broker (${default})."`
 	JSON             bool          `name:"json" help:"Print one JSON object per line, one line per replica."`
 	Timeout          time.Duration `default:"30s" help:"Timeout of the whole command (${default}); with --watch, of each table. A broker gets a sixth of it for each response."`
@@ -64,6 +64,10 @@ type report struct {
 	// rows have the worst replicas first.
 	rows   []row
 	hidden survey.Hidden
+	// partitions are those of the rows, in the order of the survey.
+	partitions []*survey.Partition
+	// checkedAt is the time of the oldest verdict about a remote log. Only --watch sets it.
+	checkedAt time.Time
 	// leaderlessInternal are partitions of internal topics. noQuorum means that the controllers seem to have no leader.
 	leaderlessInternal []string
 	noQuorum           bool
@@ -76,7 +80,7 @@ type report struct {
 
 func (r report) isComplete() bool {
 	needsAction := func(one row) bool {
-		return one.isProblem() || one.lacksLeader() || one.lacksUploads()
+		return one.isProblem() || one.lacksLeader() || one.lacksUploads() || one.of.LacksRemoteLogCheck()
 	}
 	return !r.hidden.Any() && len(r.leaderlessInternal) == 0 && !r.noQuorum && !slices.ContainsFunc(r.rows, needsAction)
 }
@@ -111,7 +115,7 @@ func (c *Options) List(ctx context.Context, software string, out, stderr io.Writ
 		progress = io.Discard
 	}
 	update, stop := showProgress(ctx, progress)
-	found, err := c.request(ctx, client, update)
+	found, err := c.request(ctx, client, nil, update)
 	stop()
 	switch {
 	case err != nil:
@@ -126,15 +130,15 @@ func (c *Options) List(ctx context.Context, software string, out, stderr io.Writ
 	return err
 }
 
-// request returns the report, within Timeout.
-func (c *Options) request(ctx context.Context, client *bootstrap.Client, onProgress func(survey.Progress)) (report, error) {
+// request returns the report, within Timeout. earlier is for survey.Options.
+func (c *Options) request(ctx context.Context, client *bootstrap.Client, earlier []*survey.Partition, onProgress func(survey.Progress)) (report, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	kafka := shell.Kafka{Bootstrap: strings.Join(c.BootstrapServers, ","), CommandConfig: c.CommandConfig}
 	found := report{node: c.Node, read: c.Read, tools: tools{kafka}}
 	opts := survey.Options{
 		Timeout: c.Timeout / 6, Node: c.Node, OnProgress: onProgress,
-		Read: c.Read, Sample: c.Sample, Transactions: c.Read, RemoteLog: c.Read,
+		Read: c.Read, Sample: c.Sample, Transactions: c.Read, RemoteLog: true, Earlier: earlier,
 	}
 	seen, err := offsets.Topics(ctx, client, c.Topic)
 	if err != nil {
@@ -148,10 +152,9 @@ func (c *Options) request(ctx context.Context, client *bootstrap.Client, onProgr
 		others.Go(func() { found.leaderlessInternal, internalErr = leaderlessInternal(ctx, client, c.Node) })
 	}
 	topics, err := survey.Tiered(ctx, client, seen)
-	var partitions []*survey.Partition
 	if len(topics) > 0 {
 		others.Go(func() { found.warnings, risksErr = survey.RestoreRisks(ctx, client) })
-		partitions, err = survey.Take(ctx, client, topics, opts)
+		found.partitions, err = survey.Take(ctx, client, topics, opts)
 	}
 	others.Wait()
 	if err = cmp.Or(err, hiddenErr); err != nil {
@@ -162,10 +165,10 @@ func (c *Options) request(ctx context.Context, client *bootstrap.Client, onProgr
 			found.warnings = append(found.warnings, sentence(unchecked)+".")
 		}
 	}
-	if witness, isSuspect := quorumWitness(partitions); isSuspect {
+	if witness, isSuspect := quorumWitness(found.partitions); isSuspect {
 		found.noQuorum = lacksQuorum(ctx, client.Broker(int(witness)), opts.Timeout)
 	}
-	for _, p := range partitions {
+	for _, p := range found.partitions {
 		for _, r := range p.Replicas {
 			if c.Node == nil || r.Node == *c.Node {
 				found.rows = append(found.rows, row{r, p})
@@ -198,25 +201,4 @@ func requireNode(ctx context.Context, client *bootstrap.Client, id int32) error 
 		return fmt.Errorf("node %d is not in the broker list, and has no replica of these topics", id)
 	}
 	return nil
-}
-
-// watch prints a table again and again until ctx ends. A failure is printed in its place.
-func (c *Options) watch(ctx context.Context, client *bootstrap.Client, w, stderr io.Writer) error {
-	return terminal.Watch(ctx, c.Every, func() error {
-		found, err := c.request(ctx, client, nil)
-		size := terminal.SizeOf(w)
-		switch {
-		case ctx.Err() != nil:
-			return nil
-		case c.JSON && err != nil:
-			_, err = fmt.Fprintln(stderr, err)
-		case c.JSON:
-			err = found.printJSON(w, stderr)
-		case err != nil:
-			_, err = fmt.Fprint(w, size.Clear()+size.Wrap(terminal.WatchHead(c.Every)+err.Error()))
-		default:
-			_, err = fmt.Fprint(w, size.Clear()+found.screen(size.Wrap(terminal.WatchHead(c.Every)), size))
-		}
-		return err
-	})
 }
