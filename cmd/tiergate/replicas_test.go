@@ -7,6 +7,7 @@ import (
 	"context"
 	"io"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -153,5 +154,28 @@ func TestWatchReplicas(t *testing.T) {
 	args := []string{"replicas", "-b", cluster.Addresses()[0], "-t", "clicks", "--watch", "--every", "100ms"}
 	if code := run(args, program.Stop{Soon: ctx, Now: ctx}, out, io.Discard); code != program.ExitOK || strings.Count(out.String(), "\nclicks ") != 6 {
 		t.Errorf("exit code %d, want 0 and two tables\n%s", code, out)
+	}
+}
+
+func TestWatchReadsTheMetadataOnce(t *testing.T) {
+	t.Parallel()
+	var reads atomic.Int32
+	cluster := startSim(t, sim.Options{
+		Brokers: 1, Topics: append(sim.SampleTopics(), sim.Topic{Name: codec.RemoteLogMetadata, Partitions: []*tierlog.Log{tierlog.New(0)}}),
+		OnRequest: func(_ int32, frame []byte) {
+			if codec.RequestKey(frame) == codec.KeyListOffsets && strings.Contains(string(frame), codec.RemoteLogMetadata) {
+				reads.Add(1)
+			}
+		},
+	})
+	wantReplicas(t, cluster, []string{"-t", "clicks"}, program.ExitOK, "Checked: offsets, leader epochs and the remote log's metadata.")
+	once := reads.Swap(0)
+
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	out := &tables{most: 4, word: "and the remote log's metadata at ", stop: stop}
+	args := []string{"replicas", "-b", cluster.Addresses()[0], "-t", "clicks", "--watch", "--every", "100ms"}
+	if code := run(args, program.Stop{Soon: ctx, Now: ctx}, out, io.Discard); code != program.ExitOK || once == 0 || reads.Load() != once {
+		t.Errorf("exit code %d after %d lookups in the metadata topic, want 0 after the %d of one table\n%s", code, reads.Load(), once, out)
 	}
 }

@@ -68,7 +68,7 @@ func (c *lab) wantPrepared(node int32, p *partition, want string, flags ...strin
 	}
 }
 
-// noSegment is in the warning about a remote log whose metadata is lost.
+// noSegment is in the line about a remote log whose metadata is lost.
 const noSegment = "the metadata topic has no segment for the offsets"
 
 // survey runs tiergate replicas --read until it has an exit code and prints a text, and returns its output.

@@ -280,11 +280,12 @@ func lostMetadata(c *lab) {
 		c.T.Errorf("a deletion is advised: %+v", deletions)
 	}
 	c.RunSteps(steps)
-	c.survey(earlier.topic, 0, "2 intact")
+	c.survey(earlier.topic, 2, "2 replicas: 2 unknown; 0 not in sync.") // The leader uploads its log again only after a restart.
 	c.Must(c.Node(3).Stop(c.Ctx))
 	c.Must(c.Node(3).Start(c.Ctx))
 	c.lead(3, earlier)
 	c.settle(earlier)
+	c.survey(earlier.topic, 0, "2 intact")
 	c.deleteLocally([]*partition{earlier}, 3)
 	c.wantRecords(earlier) // all of them from remote storage
 }

@@ -219,9 +219,11 @@ type surveyed struct {
 	Damaged            bool
 	State, Reason      string
 	Repair             struct{ Without, Restored []int32 }
+	LostBelow          int64 `json:"lost_below"`
 }
 
 // damaged returns the replicas that `tiergate replicas` calls damaged, once it knows the state of each.
+// An unclean election also loses uploads, and leaves a stale -5 on the truncated replicas, with or without tiergate.
 func (f *faulty) damaged(topic string) (found []surveyed) {
 	f.T.Helper()
 	f.Await("the result of tiergate replicas", func(ctx context.Context) error {
@@ -230,8 +232,9 @@ func (f *faulty) damaged(topic string) (found []surveyed) {
 		if err := json.Unmarshal([]byte("["+strings.ReplaceAll(strings.TrimSpace(string(out)), "\n", ",")+"]"), &all); err != nil || len(all) == 0 {
 			return fmt.Errorf("%w, %w: %s", exit, err, out)
 		}
-		found = slices.DeleteFunc(all, func(r surveyed) bool { return r.State == "intact" })
-		if slices.ContainsFunc(found, func(r surveyed) bool { return !r.Damaged }) || (exit != nil) != (len(found) > 0) {
+		hasProblem := slices.ContainsFunc(all, func(r surveyed) bool { return r.State != "intact" || r.LostBelow > 0 })
+		found = slices.DeleteFunc(all, func(r surveyed) bool { return r.State == "intact" || r.Reason == "stale_remote_end" })
+		if slices.ContainsFunc(found, func(r surveyed) bool { return !r.Damaged }) || (exit != nil) != hasProblem {
 			return fmt.Errorf("%w: %+v", exit, found)
 		}
 		return nil
@@ -378,6 +381,7 @@ func lateMetadata(f *faulty) {
 func copyingDisabled(f *faulty) {
 	all := f.usual("leaving", 1)
 	p := all[0]
+	f.configure(p.topic, "local.retention.ms", "-2") // Kafka demands that first.
 	f.configure(p.topic, "remote.log.copy.disable", "true")
 	f.reassign(all, 2, 3, 4)
 	f.awaitISR(all, 2, 3, 4)
