@@ -224,11 +224,11 @@ func TestFileFaults(t *testing.T) {
 		`or with name and direct`
 	f("{}", "f:1:1: "+noUpstream, "f:1:1: "+noListeners)
 	f("log: {level: info}", "f:1:1: "+noUpstream, "f:1:1: "+noListeners)
-	f("null", "f:1:1: missing value: want a mapping with the keys upstream, listeners, earliest_pending_upload, any_list_offsets_version, replica_bootstrap, "+
+	f("null", "f:1:1: missing value: want a mapping with the keys upstream, listeners, earliest_pending_upload, any_list_offsets_version, replica_bootstrap, trust_metadata_manager, "+
 		"tiering, monitor, clusters, limits, log, admin, runtime, or remove the key")
-	f("- a", "f:1:1: invalid value (a list): want a mapping with the keys upstream, listeners, earliest_pending_upload, any_list_offsets_version, replica_bootstrap, "+
+	f("- a", "f:1:1: invalid value (a list): want a mapping with the keys upstream, listeners, earliest_pending_upload, any_list_offsets_version, replica_bootstrap, trust_metadata_manager, "+
 		"tiering, monitor, clusters, limits, log, admin, runtime")
-	f("just words", `f:1:1: invalid value (text): want a mapping with the keys upstream, listeners, earliest_pending_upload, any_list_offsets_version, replica_bootstrap, `+
+	f("just words", `f:1:1: invalid value (text): want a mapping with the keys upstream, listeners, earliest_pending_upload, any_list_offsets_version, replica_bootstrap, trust_metadata_manager, `+
 		"tiering, monitor, clusters, limits, log, admin, runtime")
 	f(readmeFile+"---\nlog: {level: debug}\n", "f:12:1: a second YAML document begins here: want one document")
 

@@ -253,7 +253,7 @@ func TestClusterFaults(t *testing.T) {
 		`f:1:12: clusters[0].name: missing: want at most 64 letters, digits, ".", "_" and "-"`,
 		`f:1:12: clusters[0].upstream.bootstrap_servers: missing: want a list of host:port, e.g. ["kafka-0:9092", "kafka-1:9092"]`,
 		`f:1:12: clusters[0].listeners: missing: want at least one listener, with name, bootstrap, nodes and advertised_host, or with name and direct`,
-		`f:1:16: clusters[1]: invalid value "3": want a mapping with the keys name, upstream, listeners, earliest_pending_upload, any_list_offsets_version, replica_bootstrap, tiering, monitor`)
+		`f:1:16: clusters[1]: invalid value "3": want a mapping with the keys name, upstream, listeners, earliest_pending_upload, any_list_offsets_version, replica_bootstrap, trust_metadata_manager, tiering, monitor`)
 	f(change("name: metering", "name: orders", "name: outside", "name: inside"),
 		`f:6:11: clusters[1].name: duplicate name "orders", already used by clusters[0] (line 3): want a unique name`,
 		`f:8:24: clusters[1].listeners[0].name: duplicate name "inside", already used by clusters[0].listeners[0] (line 5): want a unique name`)

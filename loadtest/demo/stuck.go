@@ -37,6 +37,9 @@ func (d *demo) hangCopy() error {
 	if err := d.cluster.MoveLeader(stuckTopic, stuckPartition, 0); err != nil {
 		return err
 	}
+	if err := d.cluster.RecordUploads(); err != nil {
+		return err
+	}
 	return d.cluster.StartCopy(stuckTopic, stuckPartition, stuckFor)
 }
 

@@ -41,6 +41,7 @@ func newScene(t *testing.T, r release) *scene {
 	cluster, err := sim.New(sim.Options{Version: sim.Kafka41, Topics: topics, SystemRemoteStorage: codec.RemoteStorageEnabled})
 	testkit.Must(t, err)
 	t.Cleanup(cluster.Close)
+	testkit.Must(t, cluster.RecordUploads())
 	ports, err := kafka.FreePorts(8)
 	testkit.Must(t, err)
 	s := &scene{folder: t.TempDir(), admin: kafka.Loopback(ports[0]), bootstrap: kafka.Loopback(ports[1]), partial: kafka.Loopback(ports[2])}

@@ -269,6 +269,16 @@ func (l *Log) noteTiered(epoch int32, last int64) {
 // epoch: what the topic __remote_log_metadata holds of the log.
 func (l *Log) Tiered() []EpochStart { return slices.Clone(l.tiered) }
 
+// RemoteEpochs returns the first offset of each epoch from the log start up to the highest remote offset.
+func (l *Log) RemoteEpochs() (epochs []EpochStart) {
+	for _, e := range l.epochs {
+		if e.start <= l.highestRemote {
+			epochs = append(epochs, EpochStart{Epoch: e.epoch, Offset: max(e.start, l.logStart)})
+		}
+	}
+	return epochs
+}
+
 // LearnTiered makes the leader know what RemoteLogManager.findHighestRemoteOffset of Kafka
 // 3.7 to 4.3 finds in the remote log metadata: the highest offset of the newest epoch of its
 // own log that uploaded something, at most the last one of that epoch.
