@@ -13,7 +13,7 @@ type RebuildCmd struct{ rebuild.Options }
 
 // Help returns the text for --help.
 func (c *RebuildCmd) Help() string {
-	return `Run this command on the machine of a broker that has to copy replicas: a wiped broker, a new one, or the target of a reassignment. ` +
+	return `Run this command on a broker's machine before it gets replicas: a wiped broker, a new one, or the target of a reassignment. ` +
 		`The replicas then skip the records that are in remote storage, and copy only the rest. No broker is restarted or reconfigured.
 
 tiergate uses nftables to redirect the broker's connections to other brokers through itself. ` +
@@ -21,8 +21,9 @@ tiergate uses nftables to redirect the broker's connections to other brokers thr
 		`If the broker cannot get through or falls behind, tiergate stops redirecting. ` +
 		`It needs Linux 5.13 or later and Kafka 3.9 to 4.4. Run it as the broker's user, with the capability NET_ADMIN.
 
-A replica skips only if it is out of sync, saves at least a segment, and drops at most four times as much of its own log. ` +
-		`Topics with unclean elections never skip. A replica that has skipped reads older records from remote storage when it leads. ` +
+A replica skips only if Kafka would build it from remote storage anyway, because its leader has deleted local segments. ` +
+		`For a replica that is copying already, the command prints how to use tiergate prepare. ` +
+		`Topics with unclean elections never skip, nor do those whose local retention equals their retention. A replica that has skipped reads older records from remote storage when it leads. ` +
 		`docs/skipping.md has the rules, docs/rebuild.md the risks that remain, and docs/commands.md the keys of --json.
 
 Examples:
