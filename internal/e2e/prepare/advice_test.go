@@ -398,7 +398,9 @@ func TestAReplicaReturnsAfterARestore(t *testing.T) {
 	}
 	l.startPrepare(3, "--restore", "--discard-local=returning:0").wait(0)
 	l.Must(l.Node(3).Start(l.Ctx))
-	l.leadsRight(3, map[string]*topic{"": p})
+	l.Must(l.AwaitISR(l.Ctx, 3, p.name))
+	l.namesLostMarker(p.name)
+	l.takesOver(3, map[string]*topic{"": p})
 	if got := p.read(); len(got.Committed) != int(p.end) {
 		t.Errorf("read_committed gets %d of %d records", len(got.Committed), p.end)
 	}

@@ -101,8 +101,16 @@ func (r *round) play(number int) {
 // each returns when the brokers have applied what the histories have changed.
 func (r *round) each(step func(*twins)) {
 	r.Must(cluster.Together(r.all, func(h *twins) error {
+		if h.hasEnded() {
+			return nil
+		}
 		step(h)
-		return nil
+		if !h.hasEnded() {
+			return nil
+		}
+		// The topics may be stuck with one replica in sync, and would then hold back a broker with a new disk.
+		_, err := r.Admin().DeleteTopics(r.Ctx, h.prepared.name, h.alone.name)
+		return err
 	}))
 	r.Must(r.settle())
 }

@@ -241,3 +241,15 @@ func (l *lab) intact(node int32, topics ...string) {
 		return nil
 	})
 }
+
+// namesLostMarker runs the same command for a topic that was restored in the middle of its transaction.
+func (l *lab) namesLostMarker(topic string) {
+	l.T.Helper()
+	l.Await("the finding in "+topic, func(context.Context) error {
+		out := l.start("replicas", "-b", l.Node(1).Address(), "--read", "--json", "--topic", topic).wait(2)
+		if !strings.Contains(out, "at the offsets 7 to 8 (records: 2)") {
+			return errors.New(out)
+		}
+		return nil
+	})
+}

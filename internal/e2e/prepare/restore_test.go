@@ -151,10 +151,7 @@ func allLost(l *lab, nodes ...int32) {
 		l.intact(node, slices.DeleteFunc(names(topics), func(name string) bool { return slices.Contains(withoutMarker, name) })...)
 	}
 	for _, name := range withoutMarker {
-		out := l.start("replicas", "-b", l.Node(1).Address(), "--read", "--json", "--topic", name).wait(2)
-		if !strings.Contains(out, "at the offsets 7 to 8 (records: 2)") {
-			l.T.Errorf("the check does not name the transaction of %s", name)
-		}
+		l.namesLostMarker(name)
 	}
 	if got := alone.remoteCount(0).must().read(); len(got.Uncommitted) > 0 {
 		l.T.Errorf("Kafka alone delivers %v", got)

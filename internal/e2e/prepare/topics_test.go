@@ -294,11 +294,17 @@ func (l *lab) deleteAll(topics map[string]*topic) {
 	l.Must(cmp.Or(err, l.settle()))
 }
 
-// leadsRight lets a node lead. It must deliver what the leader before it did, keep the remote segments, and upload.
+// leadsRight is takesOver for a node whose replicas must become intact first.
 func (l *lab) leadsRight(node int32, topics map[string]*topic) {
 	l.T.Helper()
 	l.Must(l.AwaitISR(l.Ctx, node, names(topics)...))
 	l.intact(node, names(topics)...)
+	l.takesOver(node, topics)
+}
+
+// takesOver lets a node lead. It must deliver what the leader before it did, keep the remote segments, and upload.
+func (l *lab) takesOver(node int32, topics map[string]*topic) {
+	l.T.Helper()
 	before, segments := map[string]cluster.Delivered{}, map[string][]string{}
 	for name, p := range topics {
 		before[name], segments[name] = p.read(), p.remoteSegments()
