@@ -57,8 +57,8 @@ func TestTransactionsWithoutAnEnd(t *testing.T) {
 			log:  map[int64]written{0: {8, 0, data.attributes}, 2190: data},
 			want: "inconsistent producer 8 at the offsets 0 to 9 (records: 10), producer 7 at the offsets 2190 to 2199 (records: 10) <nil>",
 		},
-		"records of hours ago are not read": {log: map[int64]written{0: data}, age: 20_000, want: none},
-		"no epoch begins at the local start":  {log: map[int64]written{2190: data}, localStart: 2300, want: none},
+		"records of hours ago are not read":  {log: map[int64]written{0: data}, age: 20_000, want: none},
+		"no epoch begins at the local start": {log: map[int64]written{2190: data}, localStart: 2300, want: none},
 		"the cluster has no transactions": {log: map[int64]written{2190: data}, want: none, change: func(c *cluster) {
 			c.edit = func(_ int32, req kmsg.Request, resp kmsg.Response) {
 				if r, ok := req.(*kmsg.MetadataRequest); ok && *r.Topics[0].Topic == transactionStateTopic {

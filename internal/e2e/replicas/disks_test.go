@@ -157,7 +157,7 @@ func stuckLastStableOffset(c *lab) {
 	c.lead(3, p)
 
 	c.RunSteps(c.steps(p.topic, "on node 3 is inconsistent: its last stable offset is stuck at 70"))
-	c.survey(p.topic, 0, "2 intact")
+	c.survey(p.topic, 2, "at the offsets 70 to 72 (records: 3)") // No repair brings the marker back.
 	c.lead(3, p)
 	c.settle(p)
 	c.wantRecords(p)

@@ -89,16 +89,16 @@ func (r *run) predict(ctx context.Context, f *policy.Facts) policy.Planned {
 	case r.lost.has(f.Partition), f.Alone && f.Leader < 0:
 		p.Reason = policy.OnlyReplica
 		return p
-	case p.Reason == "":
+	case p.Reason == "", p.Reason == policy.Copying: // The advice to use prepare is useless if the rule refuses that too.
 		d := replica.Decide(ctx, replica.Question{
 			Leader: r.cluster.Client.Broker(int(f.Leader)), Brokers: r.cluster.Cluster,
 			Topic: f.Topic, Partition: f.Index, Replica: r.broker.ID, LeaderEpoch: -1,
 			TrustMetadataManager: r.options.TrustMetadataManager,
 		})
-		p.Skips = d.Outcome == replica.Skipped
-		if !p.Skips {
+		if d.Outcome != replica.Skipped {
 			p.Reason = policy.Reason(d.Outcome.String())
 		}
+		p.Skips = p.Reason == ""
 	}
 	switch {
 	case p.Skips:
