@@ -14,21 +14,59 @@ import (
 // Two logs with the same leader epoch at an offset have the same records up to that offset. So a segment that does not
 // continue the range at its turn cannot continue it later, and one pass is enough.
 func (x *Segments) Covers(topic UUID, partition int32, epochs []EpochOffset, from, end int64) bool {
-	for _, upload := range x.Uploads(topic, partition) {
-		for i, e := range upload.Epochs {
-			at, found := slices.BinarySearchFunc(epochs, e.Epoch, func(e EpochOffset, epoch int32) int { return cmp.Compare(e.Epoch, epoch) })
-			if !upload.Deleted && found && max(e.Offset, epochs[at].Offset) <= from {
-				from = max(from, min(epochEnd(upload.Epochs, i, upload.End), epochEnd(epochs, at, end)))
-			}
+	log := Upload{Epochs: epochs, End: end}
+	for _, upload := range x.live(topic, partition) {
+		if upload.Epochs[0].Offset <= from {
+			from = max(from, upload.sharedWith(log))
 		}
 	}
 	return from >= end
 }
 
-// epochEnd returns the offset after the epoch with an index, in a log that ends at end.
-func epochEnd(epochs []EpochOffset, index int, end int64) int64 {
-	if index+1 < len(epochs) {
-		return epochs[index+1].Offset
+// DeliverLostRecords reports whether a remote read of an offset from from up to end can return records of another history.
+// The arguments are those of Covers.
+//
+// Kafka finds a segment by the leader epoch of the first offset that it reads, and then reads on to the end of that segment
+// (RemoteLogManager.read). So a segment is harmful if it begins like the log, and ends differently. Beyond the end of the log,
+// only another segment can show that.
+func (x *Segments) DeliverLostRecords(topic UUID, partition int32, epochs []EpochOffset, from, end int64) bool {
+	log, uploads := Upload{Epochs: epochs, End: end}, x.live(topic, partition)
+	return slices.ContainsFunc(uploads, func(upload Upload) bool {
+		if upload.sharedWith(log) <= from {
+			return false
+		}
+		return upload.divergesFrom(log) || upload.End > end && slices.ContainsFunc(uploads, upload.divergesFrom)
+	})
+}
+
+func (x *Segments) live(topic UUID, partition int32) []Upload {
+	return slices.DeleteFunc(x.Uploads(topic, partition), func(u Upload) bool { return u.Deleted })
+}
+
+// sharedWith returns the offset after the last one that both have with the same leader epoch, or -1 if there is none.
+func (u Upload) sharedWith(other Upload) int64 {
+	for i, e := range slices.Backward(u.Epochs) {
+		at, found := slices.BinarySearchFunc(other.Epochs, e.Epoch, func(e EpochOffset, epoch int32) int { return cmp.Compare(e.Epoch, epoch) })
+		if !found {
+			continue
+		}
+		if end := min(u.epochEnd(i), other.epochEnd(at)); end > max(e.Offset, other.Epochs[at].Offset) {
+			return end
+		}
 	}
-	return end
+	return -1
+}
+
+// divergesFrom reports whether both have an offset, but with different leader epochs.
+func (u Upload) divergesFrom(other Upload) bool {
+	end := min(u.End, other.End)
+	return end > max(u.Epochs[0].Offset, other.Epochs[0].Offset) && u.sharedWith(other) < end
+}
+
+// epochEnd returns the offset after the epoch with an index.
+func (u Upload) epochEnd(index int) int64 {
+	if index+1 < len(u.Epochs) {
+		return u.Epochs[index+1].Offset
+	}
+	return u.End
 }

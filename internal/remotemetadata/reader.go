@@ -30,7 +30,7 @@ import (
 // ErrNoLeader means that no broker can serve a partition of the metadata topic.
 var ErrNoLeader = errors.New("it has no leader")
 
-// Reader has the connections and the limits of a read. All fields must be set.
+// Reader has the connections and the limits of a read. All fields but AllowsLostHead must be set.
 type Reader struct {
 	// Cluster is asked for the new leader after a request has failed.
 	Cluster kmsg.Requestor
@@ -47,6 +47,9 @@ type Reader struct {
 	// MaxSegments bounds the memory for each of them, at about 150 bytes for a segment. If there are more segments, the
 	// records are read again for half of the wanted partitions at a time.
 	MaxSegments int
+	// AllowsLostHead reads what is left of a partition whose first records are deleted, as by a limited retention, instead of
+	// failing with ErrHeadLost. Older segments are missing then. The others are right, because a deletion follows its segment.
+	AllowsLostHead bool
 
 	// OnProgress counts records. Up to Parallel goroutines call it at a time.
 	OnProgress func(read, total int)
@@ -77,9 +80,9 @@ type source struct {
 	Source
 	lookup.Partition
 	wanted []Wanted
-	// end is the offset up to which the records count, and err says why it is not known.
-	end int64
-	err error
+	// The records from start up to end count, and err says why these offsets are not known.
+	start, end int64
+	err        error
 }
 
 // Read returns when it has called Done for each wanted partition. The topic must have at least one source.
@@ -91,8 +94,8 @@ func (r *Reader) Read(ctx context.Context, topic Topic, wanted []Wanted) {
 	var lookups sync.WaitGroup
 	for _, from := range sources {
 		lookups.Go(func() {
-			from.end, from.err = run.endOf(ctx, from)
-			run.total.Add(from.end)
+			from.start, from.end, from.err = run.boundsOf(ctx, from)
+			run.total.Add(from.end - from.start)
 		})
 	}
 	lookups.Wait()
@@ -134,20 +137,26 @@ func (s *source) fail(wanted []Wanted, err error) {
 	}
 }
 
-// endOf returns the offset up to which the records of a source count.
-func (r *reading) endOf(ctx context.Context, from *source) (end int64, err error) {
+// boundsOf returns the offsets from which and up to which the records of a source count.
+func (r *reading) boundsOf(ctx context.Context, from *source) (start, end int64, err error) {
 	if from.Local != nil {
-		return from.Local.End, nil
+		return 0, from.Local.End, nil
 	}
 	replicaID := int32(lookup.Consumer)
 	if from.Presumed {
 		replicaID = lookup.AnyReplica // This gives a follower's log end, all of which will count once it leads.
 	}
 	err = r.retry(ctx, from, func(leader kmsg.Requestor) (err error) {
-		end, err = requestEnd(ctx, leader, replicaID, from.Partition)
+		start, end, err = requestBounds(ctx, leader, replicaID, from.Partition)
 		return err
 	})
-	return end, err
+	if err == nil && start > 0 && !r.AllowsLostHead {
+		err = fmt.Errorf("%w: it begins at offset %d", ErrHeadLost, start)
+	}
+	if err != nil {
+		return 0, 0, err
+	}
+	return start, end, nil
 }
 
 // collect reads a source from its beginning, for some of the partitions that it describes.
@@ -167,7 +176,7 @@ func (r *reading) collect(ctx context.Context, from *source, wanted []Wanted) {
 	next, err := read(ctx, from, segments)
 	switch half := len(wanted) / 2; {
 	case errors.Is(err, tiered.ErrFull) && half > 0:
-		r.total.Add(next + from.end) // The two halves replace the rest of this pass.
+		r.total.Add(next + from.end - 2*from.start) // The two halves replace the rest of this pass.
 		r.collect(ctx, from, wanted[:half])
 		r.collect(ctx, from, wanted[half:])
 	case err != nil:
@@ -181,7 +190,7 @@ func (r *reading) collect(ctx context.Context, from *source, wanted []Wanted) {
 
 // fetchAll applies the records of a leader, and returns the offset that it has reached.
 func (r *reading) fetchAll(ctx context.Context, from *source, segments *tiered.Segments) (next int64, err error) {
-	for next < from.end && err == nil {
+	for next = from.start; next < from.end && err == nil; {
 		before := next
 		err = r.retry(ctx, from, func(leader kmsg.Requestor) (err error) {
 			if from.Presumed {
@@ -236,8 +245,7 @@ func (r *reading) retry(ctx context.Context, from *source, f func(leader kmsg.Re
 
 // isLasting reports whether another try, or another leader, would fail in the same way.
 func isLasting(err error) bool {
-	return errors.Is(err, tiered.ErrFull) || errors.Is(err, ErrUnreadable) || errors.Is(err, ErrHeadLost) ||
-		errors.Is(err, kerr.TopicAuthorizationFailed)
+	return errors.Is(err, tiered.ErrFull) || errors.Is(err, ErrUnreadable) || errors.Is(err, kerr.TopicAuthorizationFailed)
 }
 
 // limited gives each request a timeout.

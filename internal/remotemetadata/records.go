@@ -26,19 +26,17 @@ var (
 	ErrHeadLost   = errors.New("its first records are deleted")
 )
 
-// requestEnd returns the offset up to which a partition of __remote_log_metadata must be read.
+// requestBounds returns the offsets from which and up to which a partition of __remote_log_metadata must be read.
 //
-// For a consumer, that is the high watermark. No broker has acted on the records above it, since they were not acknowledged.
+// For a consumer, the end is the high watermark. No broker has acted on the records above it, since they were not acknowledged.
 // A new leader's high watermark can be lower than that, but the leader then returns OFFSET_NOT_AVAILABLE to consumers.
-func requestEnd(ctx context.Context, broker kmsg.Requestor, replicaID int32, source lookup.Partition) (int64, error) {
-	start, err := requestOffset(ctx, broker, replicaID, source, codec.EarliestTimestamp)
+func requestBounds(ctx context.Context, broker kmsg.Requestor, replicaID int32, source lookup.Partition) (start, end int64, err error) {
+	start, err = requestOffset(ctx, broker, replicaID, source, codec.EarliestTimestamp)
 	if err != nil {
-		return 0, err
+		return 0, 0, err
 	}
-	if start > 0 {
-		return 0, fmt.Errorf("%w: it begins at offset %d", ErrHeadLost, start)
-	}
-	return requestOffset(ctx, broker, replicaID, source, codec.LatestTimestamp)
+	end, err = requestOffset(ctx, broker, replicaID, source, codec.LatestTimestamp)
+	return start, end, err
 }
 
 func requestOffset(ctx context.Context, broker kmsg.Requestor, replicaID int32, source lookup.Partition, timestamp int64) (int64, error) {

@@ -41,8 +41,7 @@ func (s *survey) explainByManager(ctx context.Context, partitions []*Partition) 
 
 func fitsOtherManager(err error) bool {
 	_, isGap := errors.AsType[Gap](err)
-	return isGap || errors.Is(err, remotemetadata.ErrNoTopic) || errors.Is(err, remotemetadata.ErrHeadLost) ||
-		errors.Is(err, kerr.TopicAuthorizationFailed)
+	return isGap || errors.Is(err, remotemetadata.ErrNoTopic) || errors.Is(err, kerr.TopicAuthorizationFailed)
 }
 
 // managerOf returns the class of a node's metadata manager, or "" if it is not known. It needs DESCRIBE_CONFIGS on the cluster.

@@ -156,7 +156,7 @@ func (s *survey) readUploads(ctx context.Context, partitions []*Partition) {
 		// The survey's own nodes are for one goroutine, and get no request after one has failed.
 		Broker:  func(id int32) kmsg.Requestor { return &node{opts: &s.opts, to: s.broker(id)} },
 		Timeout: s.opts.Timeout, Pause: s.opts.Pause, Tries: metadataTries,
-		Parallel: maxReaders, MaxSegments: maxSegments,
+		Parallel: maxReaders, MaxSegments: maxSegments, AllowsLostHead: true,
 		OnProgress: func(read, total int) { s.opts.OnProgress(Progress{ReadingMetadata, read, total}) },
 	}
 	reader.Read(ctx, topic, wanted)

@@ -176,11 +176,12 @@ func TestRemoteLog(t *testing.T) {
 		"retention during the check, and no record of the rest": {first + " deleted," + third, func(m *metadataTopic) {
 			m.onFetch = func() { m.logs[1].DeleteRecords(1000) }
 		}, unread, "no segment for the offsets 1000 to 2199"},
-		"another manager":          {whole, func(m *metadataTopic) { m.code = kerr.UnknownTopicOrPartition.Code }, intact, "has no topic"},
-		"an unused topic":          {whole, func(m *metadataTopic) { m.records = nil }, unread, "no segment for the offsets 0 to 2799"},
-		"no READ":                  {allDeleted, func(m *metadataTopic) { m.fetchCode = kerr.TopicAuthorizationFailed.Code }, unread, "AUTHORIZATION"},
-		"no leader of the topic":   {allDeleted, func(m *metadataTopic) { m.leaderless = true }, unread, "it has no leader"},
-		"a topic with a lost head": {allDeleted, func(m *metadataTopic) { m.start = 1 }, unread, "first records are deleted"},
+		"another manager":                       {whole, func(m *metadataTopic) { m.code = kerr.UnknownTopicOrPartition.Code }, intact, "has no topic"},
+		"an unused topic":                       {whole, func(m *metadataTopic) { m.records = nil }, unread, "no segment for the offsets 0 to 2799"},
+		"no READ":                               {allDeleted, func(m *metadataTopic) { m.fetchCode = kerr.TopicAuthorizationFailed.Code }, unread, "AUTHORIZATION"},
+		"no leader of the topic":                {allDeleted, func(m *metadataTopic) { m.leaderless = true }, unread, "it has no leader"},
+		"a topic with a lost head":              {whole, func(m *metadataTopic) { m.start = 1 }, unread, "no segment for the offsets 0 to 999"},
+		"a lost head that had only old records": {first + " failed," + whole, func(m *metadataTopic) { m.start = 1 }, intact, "checked"},
 		"no topic of the default manager": {whole, func(m *metadataTopic) {
 			m.manager, m.code = codec.TopicBasedManager, kerr.UnknownTopicOrPartition.Code
 		}, unread, "has no topic"},

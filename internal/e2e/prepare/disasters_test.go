@@ -10,6 +10,8 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -228,11 +230,22 @@ func (r *round) judge() {
 		case h.prepared.err != nil:
 			worse++
 			r.T.Errorf("%v\n\tafter: %s", h.prepared.err, steps)
+			r.showLogsOf(h.prepared.name)
 		}
 	}
 	r.T.Logf("-seed %d: %d histories in %s; %d with a skip, %d with excused records, %d worse than Kafka alone, %d in which Kafka alone is stuck",
 		*seed, len(r.all), time.Since(r.began).Round(time.Second), skipped, excused, worse, stuck)
 	if skipped < len(r.all)/5 || stuck > len(r.all)/4 {
 		r.T.Error("too few histories have skipped, or have reached their end")
+	}
+}
+
+// showLogsOf prints the last lines that the brokers have logged about a topic and its twin.
+func (r *round) showLogsOf(topic string) {
+	const last = 80
+	for _, node := range []int32{2, 3} {
+		log, _ := os.ReadFile(r.Node(node).LogPath())
+		lines := regexp.MustCompile(`.*`+topic+`-0.*\n`).FindAll(log, -1)
+		r.T.Logf("node %d:\n%s", node, slices.Concat(lines[max(0, len(lines)-last):]...))
 	}
 }

@@ -4,6 +4,7 @@
 package prepare
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"testing"
@@ -61,6 +62,47 @@ func TestSkipsThatWouldLoseRecords(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestSkipAfterAnUncleanElection has a remote segment whose last two records the partition has lost. The metadata topic
+// has also lost its first records, which must not keep the healthy topic from skipping.
+func TestSkipAfterAnUncleanElection(t *testing.T) {
+	stand.Tier(t, stand.Release)
+	for _, version := range stand.Repeats(kafka.Kafka39, kafka.Kafka44) {
+		t.Run(version, func(t *testing.T) {
+			l := launch(t, version, 3)
+			l.expireMetadata()
+			healthy := logs()["local"](l.topic("healthy", 1, 2)).must()
+			diverged, alone := l.topic("diverged", 2, 3), l.topic("alone-diverged", 2, 3)
+			both := func(step func(*topic) *topic) {
+				l.Must(cluster.Together([]*topic{diverged, alone}, func(p *topic) error { return step(p).err }))
+			}
+			both(func(p *topic) *topic { return p.write(4) })
+			l.Must(cmp.Or(l.Node(3).Stop(l.Ctx), l.AwaitOutOfISR(l.Ctx, 3, diverged.name, alone.name)))
+			both(func(p *topic) *topic { return p.write(3).uploaded(6) })
+			l.lose(2)
+			l.Must(l.Node(3).Start(l.Ctx))
+			both(func(p *topic) *topic { return p.electUncleanly(3).write(6).uploaded(9) })
+			l.Must(l.AwaitISR(l.Ctx, 3, codec.RemoteLogMetadata))
+
+			res := l.prepare(2, 0)
+			if got := find(res.NotPrepared, diverged.name).Reason; got != "diverged_segment" {
+				t.Errorf("got the reason %q", got)
+			}
+			l.Must(l.Node(2).Start(l.Ctx))
+			l.startsAt(2, res, map[string]*topic{"": healthy})
+			l.leadsRight(2, map[string]*topic{"healthy": healthy, "diverged": diverged, "alone": alone})
+		})
+	}
+}
+
+// expireMetadata deletes the first records of each partition of the metadata topic, as a limited retention does.
+func (l *lab) expireMetadata() {
+	l.wide("alone-expired", 30, 1)
+	ends, err := l.Admin().ListEndOffsets(l.Ctx, codec.RemoteLogMetadata)
+	l.Must(cmp.Or(err, ends.Error()))
+	deleted, err := l.Admin().DeleteRecords(l.Ctx, ends.Offsets())
+	l.Must(cmp.Or(err, deleted.Error()))
 }
 
 // withoutRemoteStorage turns remote storage off, and waits until the leader has deleted the remote segments.

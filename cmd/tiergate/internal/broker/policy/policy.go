@@ -65,10 +65,11 @@ var sentences = map[Reason]string{
 		"if a reassignment adds several replicas, start tiergate on each broker before the reassignment",
 	Reason(replica.MetadataAtRisk.String()): "__remote_log_metadata has a single replica, or none in sync on another broker; " +
 		"skipped records cannot be found without it",
-	Reason(replica.NotBuilt.String()):           "the broker did not build it from remote storage in time",
-	Reason(replica.FullLocalRetention.String()): "the topic's local retention equals its retention, so every disk keeps every record",
-	Reason(replica.ConfigDenied.String()):       "the topic's config is not known; grant DESCRIBE_CONFIGS on the topic to the principal",
-	Reason(replica.MetadataDenied.String()):     "__remote_log_metadata cannot be checked; grant DESCRIBE on it to the principal",
+	Reason(replica.NotBuilt.String()): "the broker did not build it from remote storage in time",
+	Reason(replica.FullLocalRetention.String()): "the topic's local retention equals its retention, so every disk keeps every record; " +
+		"a skip needs a shorter local.retention.ms or local.retention.bytes",
+	Reason(replica.ConfigDenied.String()):   "the topic's config is not known; grant DESCRIBE_CONFIGS on the topic to the principal",
+	Reason(replica.MetadataDenied.String()): "__remote_log_metadata cannot be checked; grant DESCRIBE on it to the principal",
 	Reason(replica.OtherMetadataManager.String()): "tiergate cannot check the cluster's metadata manager; " +
 		"give --trust-metadata-manager if its data survives the loss of a disk",
 	Reason(replica.Denied.String()):      "the broker's principal lacks DESCRIBE or READ on the topic",

@@ -20,7 +20,7 @@ import (
 // checkCovered leaves a replica to Kafka unless remote storage has all that it would skip. The leader's word does not
 // prove that: after remote storage was turned off and on again, it still reports the uploads that it has deleted.
 func (d *decider) checkCovered(ctx context.Context, all []*candidate) {
-	reader := &metadataReader{site: d.site, maxSegments: maxSegments}
+	reader := &metadataReader{site: d.site, maxSegments: maxSegments, allowsLostHead: true}
 	if d.options.TrustMetadataManager && (d.hasOtherMetadataManager() || len(reader.topic().Sources) == 0) {
 		return
 	}
@@ -37,8 +37,8 @@ func (d *decider) checkCovered(ctx context.Context, all []*candidate) {
 			case err != nil:
 				c.why = metadataUnread
 				failure = err
-			case !c.isCovered(segments):
-				c.why = notUploaded
+			default:
+				c.why = c.againstRemoteLog(segments)
 			}
 		}
 		wanted = append(wanted, remotemetadata.Wanted{TopicID: c.log.TopicID, Partition: c.Index, From: c.firstGivenUp(), Done: done})
@@ -68,10 +68,17 @@ func (c *candidate) firstGivenUp() int64 {
 	return max(c.LocalStart, c.log.Epochs[0].Offset)
 }
 
-func (c *candidate) isCovered(segments *tiered.Segments) bool {
+// againstRemoteLog returns why remote storage would not deliver the records that the replica gives up, or "".
+func (c *candidate) againstRemoteLog(segments *tiered.Segments) policy.Reason {
 	epochs := make([]tiered.EpochOffset, len(c.log.Epochs))
 	for i, e := range c.log.Epochs {
 		epochs[i] = tiered.EpochOffset(e)
 	}
-	return segments.Covers(c.log.TopicID, c.Index, epochs, c.firstGivenUp(), c.log.End)
+	switch from := c.firstGivenUp(); {
+	case !segments.Covers(c.log.TopicID, c.Index, epochs, from, c.log.End):
+		return notUploaded
+	case segments.DeliverLostRecords(c.log.TopicID, c.Index, epochs, from, c.log.End):
+		return divergedSegment
+	}
+	return ""
 }

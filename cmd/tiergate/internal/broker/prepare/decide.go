@@ -22,6 +22,7 @@ const (
 	noLeader        policy.Reason = "no_leader"
 	leaderDamaged   policy.Reason = "leader_damaged"
 	notUploaded     policy.Reason = "not_in_remote_storage"
+	divergedSegment policy.Reason = "diverged_segment"
 	metadataUnread  policy.Reason = "metadata_unread"
 	keptLocal       policy.Reason = "kept_local"
 	mayLead         policy.Reason = "eligible_leader"
@@ -39,6 +40,7 @@ var sentences = map[policy.Reason]string{
 	notWritten:      "the run ended before its directory was written",
 	noLogDirChoice:  "the broker did not accept a log directory for it",
 	notUploaded:     "remote storage lacks records that the leader reports as uploaded; \"tiergate replicas\" shows the repair",
+	divergedSegment: "a remote segment has records that an unclean election has lost, and the replica would deliver them",
 	metadataUnread:  "__remote_log_metadata could not be read, so it is not known what remote storage has",
 	policy.Reason(replica.MetadataDenied.String()):     "__remote_log_metadata cannot be checked; grant READ on it to the principal",
 	policy.Reason(replica.AbortedTransaction.String()): "the replica would start inside an aborted transaction",

@@ -44,6 +44,8 @@ type metadataReader struct {
 	maxSegments int
 	// once means that a request that fails is not repeated.
 	once bool
+	// allowsLostHead is that of remotemetadata.Reader.
+	allowsLostHead bool
 	// own are the partitions of the metadata topic that are read from the broker's disk.
 	own map[lookup.Partition]*judgment
 }
@@ -108,7 +110,7 @@ func (m *metadataReader) read(ctx context.Context, wanted []remotemetadata.Wante
 
 	reader := remotemetadata.Reader{
 		Cluster: m.cluster.Client, Broker: m.otherBroker,
-		Timeout: placement.RequestTimeout, Pause: 2 * lookEvery, Tries: fetchTries,
+		Timeout: placement.RequestTimeout, Pause: 2 * lookEvery, Tries: fetchTries, AllowsLostHead: m.allowsLostHead,
 		Parallel: 1, MaxSegments: m.maxSegments, OnProgress: m.showProgress, // The display and logs are for one goroutine at a time.
 	}
 	if m.once {

@@ -171,23 +171,37 @@ func TestRemoteStorageMustHaveWhatIsSkipped(t *testing.T) {
 		return has(uploads(0, usual, 50, 100), records, uploads(0, usual, 300, 400))
 	}
 	finished, deleting := own.Update(tierlog.CopySegmentFinished), own.Update(tierlog.DeleteSegmentStarted)
-	const lacks = `"not_in_remote_storage"`
+	// lost returns a segment that ends in an epoch which the log has left at offset 200.
+	lost := func(first, last int64) [][]byte {
+		segment := remoteSegment(8, first, last, 1)
+		return [][]byte{segment.Record(), segment.Update(tierlog.CopySegmentFinished)}
+	}
+	beginsAt := func(offset int64) func(*scene) { return func(s *scene) { s.logs[source].start = offset } }
+	keeps := func(mib int64) func(*scene) { return func(s *scene) { s.KeepLocal.bytes = mib << 20 } }
+	const lacks, diverged = `"not_in_remote_storage"`, `"diverged_segment"`
 	runSkipCases(t, map[string]skipCase{
-		"all of it":                      {around(own.Record(), finished), "", atX},
-		"segments that overlap":          {has(uploads(0, usual, 50, 250), uploads(0, usual, 150, 450)), "", atX},
-		"nothing":                        {has(), lacks, ""},
-		"only the last upload":           {has(uploads(0, usual, 300, 400)), lacks, ""},
-		"not the last offset":            {has(uploads(0, usual, 50, 399)), lacks, ""},
-		"a gap of one offset":            {has(uploads(0, usual, 50, 250), uploads(0, usual, 251, 400)), lacks, ""},
-		"a copy has not finished":        {around(own.Record()), lacks, ""},
-		"a segment is being deleted":     {around(own.Record(), finished, deleting), lacks, ""},
-		"a segment of another history":   {around(middle.Record(), finished), lacks, ""},
-		"a gap above the kept start":     {and(has(uploads(0, usual, 50, 300)), func(s *scene) { s.KeepLocal.bytes = 200 << 20 }), "", "300: 1 50, 4 200"},
-		"a gap that Kafka does not copy": {has(uploads(0, usual, 100, 400)), "", atX},
-		"a gap below a replaced log":     {and(has(uploads(0, usual, 100, 400)), replaces), lacks, "120: "},
-		"no gap below a replaced log":    {and(has(whole), replaces), "", atX},
-		"the topic may not be read":      {and(has(whole), fetchFails(kerr.TopicAuthorizationFailed.Code)), `"metadata_denied"`, ""},
-		"a record cannot be read":        {has(whole, [][]byte{{9}}), `"metadata_unread"`, ""},
+		"all of it":                       {around(own.Record(), finished), "", atX},
+		"segments that overlap":           {has(uploads(0, usual, 50, 250), uploads(0, usual, 150, 450)), "", atX},
+		"nothing":                         {has(), lacks, ""},
+		"only the last upload":            {has(uploads(0, usual, 300, 400)), lacks, ""},
+		"not the last offset":             {has(uploads(0, usual, 50, 399)), lacks, ""},
+		"a gap of one offset":             {has(uploads(0, usual, 50, 250), uploads(0, usual, 251, 400)), lacks, ""},
+		"a copy has not finished":         {around(own.Record()), lacks, ""},
+		"a segment is being deleted":      {around(own.Record(), finished, deleting), lacks, ""},
+		"a segment of another history":    {around(middle.Record(), finished), lacks, ""},
+		"a gap above the kept start":      {and(has(uploads(0, usual, 50, 300)), func(s *scene) { s.KeepLocal.bytes = 200 << 20 }), "", "300: 1 50, 4 200"},
+		"a segment ends in lost records":  {has(whole, lost(150, 249)), diverged, ""},
+		"they are above the kept start":   {and(has(whole, lost(120, 249)), keeps(350)), diverged, ""},
+		"a segment has only lost records": {has(whole, lost(200, 249)), "", atX},
+		"a segment ends with its epoch":   {has(whole, lost(150, 199)), "", atX},
+		"Kafka alone reads them too":      {and(has(whole, lost(150, 249)), func(s *scene) { s.local = 200 }), "", atX},
+		"old metadata has expired":        {and(has(whole), beginsAt(2)), "", atX},
+		"needed metadata has expired":     {and(has(whole), beginsAt(3)), lacks, ""},
+		"a gap that Kafka does not copy":  {has(uploads(0, usual, 100, 400)), "", atX},
+		"a gap below a replaced log":      {and(has(uploads(0, usual, 100, 400)), replaces), lacks, "120: "},
+		"no gap below a replaced log":     {and(has(whole), replaces), "", atX},
+		"the topic may not be read":       {and(has(whole), fetchFails(kerr.TopicAuthorizationFailed.Code)), `"metadata_denied"`, ""},
+		"a record cannot be read":         {has(whole, [][]byte{{9}}), `"metadata_unread"`, ""},
 		"the read outlasts --timeout": {
 			and(and(has(whole), fetchFails(kerr.NotLeaderForPartition.Code)), func(s *scene) { s.Timeout = 4 * time.Second }), `"metadata_unread"`, "",
 		},
