@@ -20,6 +20,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/codec"
 )
 
 // Node is one broker, controller, or both. Its ports, its data and its version stay the same
@@ -308,7 +310,8 @@ func (n *Node) started() error {
 	}
 	log = log[min(n.runLogOff, int64(len(log))):]
 	lines := []string{startedLine}
-	if n.cluster.options.TieredStorage == TieredStorageOn && n.isBroker() {
+	hasOtherManager := n.cluster.options.Properties[codec.MetadataManagerClass] != ""
+	if n.cluster.options.TieredStorage == TieredStorageOn && n.isBroker() && !hasOtherManager {
 		lines = append(lines, remoteMetadataLine)
 	}
 	for _, line := range lines {

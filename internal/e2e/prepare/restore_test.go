@@ -131,8 +131,14 @@ func allLost(l *lab, nodes ...int32) {
 		}
 	}
 	// The runs above have changed no log. Nothing can bring these two topics back.
-	for _, node := range nodes {
-		l.prepare(node, 0, "--restore", "--checked=2,3,4", "--accept-loss="+alone.name+","+unsent.name)
+	flags := []string{"--restore", "--checked=2,3,4", "--accept-loss=" + alone.name + "," + unsent.name}
+	last := nodes[len(nodes)-1]
+	l.prepare(nodes[0], 0, flags...)
+	l.prepare(last, 0, flags...)
+	for _, node := range nodes[1 : len(nodes)-1] { // No partition needs this broker, so it waits for the last leader.
+		l.prepare(node, 2, flags...)
+		l.Must(cmp.Or(l.Node(nodes[0]).Start(l.Ctx), l.Node(last).Start(l.Ctx)))
+		l.prepare(node, 0, flags...)
 	}
 	l.Must(l.StartNodes(l.Ctx))
 	for name, p := range topics {

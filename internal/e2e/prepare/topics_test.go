@@ -174,8 +174,9 @@ func (p *topic) mayElect(node int32) bool {
 var serial atomic.Int64
 
 // settle waits until the running brokers have applied all changes. They do so in order, so a new topic shows that.
+// It takes two, because a broker that gets several changes at once applies the topics before the configs.
 func (l *lab) settle() error {
-	for _, n := range l.Brokers() {
+	for _, n := range slices.Repeat(l.Brokers(), 2) {
 		if name := fmt.Sprint("alone-barrier-", serial.Add(1)); n.Running() {
 			if err := l.CreateAssigned(l.Ctx, name, 1, []int32{n.NodeID()}, nil); err != nil {
 				return err
