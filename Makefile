@@ -14,6 +14,7 @@ COMMIT    := $(shell [ ! -e .git ] || git rev-parse HEAD 2>/dev/null)
 LDFLAGS   := -s -w -X main.version=$(VERSION) -X tiergate/internal/program.commit=$(COMMIT)
 # Builds have no profile for the compiler, so that they share one compilation. To use one, set PGO to its file.
 PGO       ?= off
+# `make lint` checks the types of all code for these platforms too.
 PLATFORMS := linux/arm64 darwin/arm64
 # Where `make install` puts the files. DESTDIR is put in front of it.
 PREFIX    ?= /usr/local
@@ -39,15 +40,14 @@ build: ## static binaries: bin/tiergate and bin/tiergate-loadtest
 demo: build ## -6 through the proxy, on a simulated cluster; needs Go only
 	@bin/tiergate-loadtest demo --tiergate bin/tiergate
 
-# .ci/run sets RACED_ELSEWHERE, because its other steps have the real brokers and the race detector.
 test: ## vet, and the quick tier: most Go-only tests, and -6 on real brokers; needs a JDK 17+ and Maven
-	@.ci/steps vet $(if $(RACED_ELSEWHERE),unit-unraced,unit-quick real-main)
+	@$(call tier,quick) .ci/steps vet unit real-main
 
 unit: test-tools ## the tests that need Go only, including the slow ones
 	@$(call tier,ci) $(GO_ONLY) $(LONGEST) $$($(UNIT))
 
 lint: ## Go, Python and shell code, and the tests of the repository: imports, docs, licences
-	@.ci/steps lint-go lint-repository lint-scripts lint-workflows
+	@.ci/steps lint-go lint-repository lint-scripts
 
 check: ## what a change must pass: the same as CI
 	.ci/run

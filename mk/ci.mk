@@ -6,9 +6,6 @@ GOLANGCI  := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 ACTIONLINT := github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 GOTESTSUM := gotest.tools/gotestsum@v1.13.0
 
-# These steps have the tests of a release, unless SKIP_LONG or TEST_TIER asks for those of CI.
-STEP_TIER = $(call tier,$(if $(SKIP_LONG),ci,release))
-
 ##@ The parts of CI
 
 vet:
@@ -22,8 +19,8 @@ vet:
 test-tools: .cache/tools/$(GOTESTSUM)/gotestsum
 	@$(GO) build -pgo=off -o bin/test/ ./cmd/tiergate ./cmd/tiergate-loadtest
 
-unit unit-quick unit-unraced: export TIERGATE_TEST_LOADTEST := $(CURDIR)/bin/test/tiergate-loadtest
-unit unit-quick unit-unraced unit-root race real-main test-shapes seeds: export TIERGATE_TEST_BINARY := $(CURDIR)/bin/test/tiergate
+unit: export TIERGATE_TEST_LOADTEST := $(CURDIR)/bin/test/tiergate-loadtest
+unit test-root race real-main test-shapes seeds: export TIERGATE_TEST_BINARY := $(CURDIR)/bin/test/tiergate
 real-serial real-paired clients soak: export TIERGATE_TEST_BINARY := $(CURDIR)/bin/tiergate
 
 # The summary names every test that failed or was skipped, and a run in which no test ran fails.
@@ -43,15 +40,6 @@ UNIT_JOBS ?= 4
 LONGEST := ./cmd/tiergate ./proxy ./upstream
 GO_ONLY = $(GOTEST) $(AS_USER) -timeout 20m -p $(UNIT_JOBS)
 
-unit-quick: test-tools
-	@$(call tier,quick) $(GO_ONLY) $(LONGEST) $$($(UNIT))
-
-# CI leaves these packages to `make race`. proxy has other code under the race detector.
-RACED := ^tiergate/(upstream|upstream/monitor|cmd/tiergate|cmd/tiergate/internal/broker/prepare|cmd/internal/loadtest)$$
-
-unit-unraced: test-tools
-	@$(call tier,ci) $(GO_ONLY) ./proxy $$($(UNIT) | grep -Ev '$(RACED)')
-
 test-shapes: test-tools ## every event of a simulated cluster in every shape of network; fails on an overloaded machine
 	@$(call tier,ci) $(GOTEST) $(AS_USER) -timeout 20m ./internal/e2e/shapes
 
@@ -59,8 +47,10 @@ test-shapes: test-tools ## every event of a simulated cluster in every shape of 
 ROOT_PACKAGES := ./cmd/tiergate ./cmd/tiergate/internal/broker/logdir
 ROOT_TESTS = grep -lE 'hasCgo|Geteuid' $(ROOT_PACKAGES:=/*_test.go) | xargs sed -n 's/^func \(Test[A-Za-z0-9]*\).*/^\1$$/p' | paste -sd '|' -
 
-unit-root: test-tools
+# The redirect's suite makes its own network namespace, which the user of `make race` may not do.
+test-root: test-tools ## the Go-only tests that need root, iproute2 and nftables
 	@$(call tier,ci) $(GOTEST) -run "$$($(ROOT_TESTS))" $(ROOT_PACKAGES)
+	@$(call tier,ci) CGO_ENABLED=1 $(GOTEST) -race ./internal/e2e/redirect
 
 # Cores have no goroutine (internal/repocheck sees to it), nor have the configuration, the log
 # model and the report: the race detector has nothing to find there. The load tests measure, and
@@ -68,33 +58,24 @@ unit-root: test-tools
 RACE = $$($(GO) list ./... | grep -e ^tiergate/proxy -e ^tiergate/upstream -e ^tiergate/cache$$ -e ^tiergate/cmd/ -e /internal/identity -e /internal/redirect -e /internal/replica$$ -e /internal/survey -e /internal/lockout -e /internal/lab/sim -e /loadtest/fault | grep -v /broker/recovery)
 
 race: test-tools ## the Go-only tests of what has goroutines, under the race detector
-	@$(STEP_TIER) CGO_ENABLED=1 $(GOTEST) $(AS_USER) -race -timeout 20m -p 3 $(LONGEST) $(RACE)
-
-# This suite makes its own network namespace, which the user of `make race` may not do.
-race-root: test-tools ## the redirect with the real kernel, under the race detector; needs root, iproute2 and nftables
-	@$(STEP_TIER) CGO_ENABLED=1 $(GOTEST) -race ./internal/e2e/redirect
+	@$(call tier,ci) CGO_ENABLED=1 $(GOTEST) $(AS_USER) -race -timeout 20m -p 3 $(LONGEST) $(RACE)
 
 QUICK_SUITES = $(sort $(patsubst %/,%,$(dir $(shell grep -rlF 'stand.Tier(t, stand.Quick)' ./internal/e2e))))
 
 real-main: test-tools ## the quick tier with real brokers: -6 beside a native broker, and one prepared broker
 	@TEST_TIER=quick $(call gotest,testname) -timeout 30m -p 2 $(QUICK_SUITES)
 
-real real-rest:
-	@.ci/steps real-serial real-paired
-
 # internal/e2e runs two clusters at a time by itself, and its package load needs all cores.
 real-serial: build test-tools
-	@$(STEP_TIER) $(GOTEST) -timeout 3h -p 1 ./internal/e2e ./internal/e2e/load
+	@$(call tier,ci) $(GOTEST) -timeout 3h -p 1 ./internal/e2e ./internal/e2e/load
 
 # The tests of every other package mostly wait for brokers. The longest starts first, so that it does not run alone at the end.
 REAL_JOBS ?= 2
-# SKIP_SUITES may name further packages to leave out.
-UNPAIRED = $(subst $() ,|,$(addprefix /,load matrix releases shapes $(SKIP_SUITES)))
 real-paired: build test-tools
-	@$(STEP_TIER) $(GOTEST) -timeout 3h -p $(REAL_JOBS) ./internal/e2e/replicas $$($(GO) list ./internal/e2e/... | grep -Ev '/e2e($(UNPAIRED))?$$' | sort -r)
+	@$(call tier,ci) $(GOTEST) -timeout 3h -p $(REAL_JOBS) ./internal/e2e/replicas $$($(GO) list ./internal/e2e/... | grep -Ev '/e2e(/(load|matrix|releases|shapes))?$$' | sort -r)
 
 clients: build test-tools ## every client with one broker version; needs Node.js and Rust
-	@$(STEP_TIER) $(GOTEST) -timeout 2h ./internal/e2e/matrix
+	@$(call tier,ci) $(GOTEST) -timeout 2h ./internal/e2e/matrix
 
 lint-go:
 	nice -n 10 $(GO) run $(GOLANGCI) run --build-tags previous
@@ -104,8 +85,6 @@ lint-repository: test-tools
 
 lint-scripts: .cache/lint/installed
 	@.ci/lint-scripts .cache/lint/bin
-
-lint-workflows:
 	$(GO) run $(ACTIONLINT) .github/workflows/*.yml
 
 .cache/lint/installed: .ci/requirements.txt
@@ -116,21 +95,8 @@ lint-workflows:
 vuln: ## govulncheck, as pinned in .ci/vuln; fails, and says so, where its database cannot be reached
 	@.ci/vuln
 
-previous: ## tiergate upgrade, the admin port and helm upgrade, against all releases; needs the git history, HAProxy, nginx and micromamba
-	@TEST_TIER=release .ci/steps previous-upgrade previous-admin previous-chart
-
-previous-chart: .cache/deploy/installed image-root
-	$(STEP_TIER) IMAGE_ROOT=$(IMAGE_ROOT) PYTHONDONTWRITEBYTECODE=1 $(DEPLOY_PYTHON) deploy/test/test_deploy.py --pattern test_upgrade.py
-
-previous-upgrade previous-admin:
-	@$(STEP_TIER) .ci/previous $(@:previous-%=%)
-
-cross: ## builds everything for the other platforms of a release
-	for t in $(PLATFORMS); do GOOS=$${t%/*} GOARCH=$${t#*/} $(GO) build -pgo=off ./... || exit 1; done
-
-# This takes seconds, and is part of `make lint`.
-cross-types:
-	$(GO) test -pgo=off -count 1 -run '^TestTypesOnOtherPlatforms$$' ./internal/repocheck
+previous: ## tiergate upgrade from the last release, and the admin port; needs the git history, HAProxy and nginx
+	@.ci/previous test
 
 # CI makes this target in the background, so that its last steps find their builds in the caches. Those report any error.
 precompile:
@@ -154,24 +120,21 @@ DEPLOY_PYTHON := .cache/deploy/bin/python
 	touch $@
 
 deploytest: .cache/deploy/installed image-root ## the chart, the manifests, the image and the unit
-	$(STEP_TIER) IMAGE_ROOT=$(IMAGE_ROOT) PYTHONDONTWRITEBYTECODE=1 $(DEPLOY_PYTHON) deploy/test/test_deploy.py
+	$(call tier,ci) IMAGE_ROOT=$(IMAGE_ROOT) PYTHONDONTWRITEBYTECODE=1 $(DEPLOY_PYTHON) deploy/test/test_deploy.py
 
 # The test node has namespaces of its own. Each module of deploy/test/pods gets a new one.
 ON_NODE = IMAGE_ROOT=$(IMAGE_ROOT) PYTHONPATH=deploy/test:deploy/test/pods PYTHONDONTWRITEBYTECODE=1 $(DEPLOY_PYTHON) deploy/test/pods/node.py
-# Each module names its tier. $(call pods,T) runs those of POD_TESTS, or else those of the tier T.
-pod_modules = $(basename $(notdir $(shell grep -lE '^TIER = "(ci|$1)"' deploy/test/pods/test_*.py)))
-pods = @failed=; for module in $(or $(POD_TESTS),$(call pod_modules,$(1:night=release)),$(error no module has the tier $1)); do \
-	  $(ON_NODE) $(DEPLOY_PYTHON) -m unittest -v $$module || failed="$$failed $$module"; \
-	done; [ -z "$$failed" ] || { echo "failed:$$failed"; exit 1; }
+# Each module names its tier. POD_TESTS may name modules instead.
+POD_TIERS = $(if $(filter release night,$(TEST_TIER)),ci|release,ci)
+POD_TESTS ?= $(basename $(notdir $(shell grep -lE '^TIER = "($(POD_TIERS))"' deploy/test/pods/test_*.py)))
 
 node-images: .cache/deploy/installed image-root
 	$(GO) build -pgo=off -o bin/test/ ./internal/testkit/podclient
 
-podtest: node-images ## a broker's volume is replaced, in real pods; needs root
-	$(call pods,$(or $(TEST_TIER),ci))
-
-podtest-all: node-images ## all tests in real pods, or those of POD_TESTS; needs root
-	$(call pods,release)
+podtest: node-images ## the chart in real pods, in which a broker's volume is replaced; needs root
+	@failed=; for module in $(or $(POD_TESTS),$(error no module has this tier)); do \
+	  $(ON_NODE) $(DEPLOY_PYTHON) -m unittest -v $$module || failed="$$failed $$module"; \
+	done; [ -z "$$failed" ] || { echo "failed:$$failed"; exit 1; }
 
 node: node-images ## a shell on a Kubernetes node in which pods run; needs root
 	$(ON_NODE)

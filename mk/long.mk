@@ -1,59 +1,37 @@
 # SPDX-FileCopyrightText: the tiergate authors
 # SPDX-License-Identifier: Apache-2.0
 
-##@ Long tests, for a release and for the night
+##@ Long tests
 
 # $(call suites,TIER,NAMES,FLAGS) runs packages of internal/e2e, one at a time. The name e2e stands for that package itself.
 suites = @$(call tier,$1) TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(call gotest,standard-verbose) -timeout 5h -p 1 \
 	$(patsubst %/e2e/e2e,%/e2e,$(2:%=./internal/e2e/%)) $(if $(RUN),-run '$(value RUN)') $3
 BUILT := build test-tools
 
-suite-%: $(BUILT) ## the release tier of one package of internal/e2e, such as suite-prepare; RUN selects tests
-	$(call suites,release,$*)
+suite-%: $(BUILT) ## the release tier of one suite, such as suite-prepare; RUN selects tests, and ARGS has their flags
+	$(call suites,release,$*,-args $(ARGS))
 
-# The release check divides a suite with a long table, so that no part takes more than an hour.
-table-%: $(BUILT); $(call suites,release,$*,-run '^TestTable$$')
-rest-%: $(BUILT); $(call suites,release,$*,-skip '^TestTable$$')
+test-uploads: $(BUILT) ## the monitor's verdicts beside the segment files of every version of Kafka
+	$(call suites,night,uploads)
 
-# Releases have had these names for suites.
-real-older: $(BUILT); $(call suites,release,e2e oldbrokers)
-real-followers: $(BUILT); $(call suites,release,follower)
-real-load: $(BUILT); $(call suites,release,load)
-real-versions: $(BUILT); $(call suites,night,e2e wholecluster)
-real-tables: $(BUILT); $(call suites,release,replicas wholecluster)
-real-repeats: $(BUILT); $(call suites,release,e2e clientrecovery s3)
-test-uploads: $(BUILT); $(call suites,night,uploads)
-prepare rebuild protect identity: $(BUILT); $(call suites,night,$@)
-protect-pairs: $(BUILT); $(call suites,night,protect,-args -pairs)
-recovery-%: $(BUILT); $(call suites,night,recovery,-args -kafka $*)
-recovery: ; @.ci/steps recovery-3.9.1 recovery-4.1.1 recovery-4.4.0
-replica-faults: $(BUILT); $(call suites,night,replicas,-args -seed 0)
-client-resume: $(BUILT); $(call suites,release,wholecluster,-run TestClientsResume)
-faults: $(BUILT); $(call suites,release,matrix,-run TestFaults -args -doc $(CURDIR)/bin/clients.md)
-test-all: ; @.ci/steps vet unit test-shapes real clients
+faults: $(BUILT) ## every client while brokers and tiergate fail; writes bin/clients.md
+	$(call suites,release,matrix,-run TestFaults -args -doc $(CURDIR)/bin/clients.md)
 
 matrix: $(BUILT) ## every client with every broker version and kind of listener; writes bin/clients.md
 	$(call suites,night,matrix,-args -doc $(CURDIR)/bin/clients.md)
 
 PROPERTIES = $(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' ./... | awk '/pgregory.net\/rapid/ {print $$1}'
 
-seeds: test-tools ## the property tests, and the comparison with a native broker, with fresh seeds
+seeds: test-tools ## the property tests, the comparison with a native broker, and random faults, with fresh seeds
 	@TEST_TIER=night RAPID_SEED=0 RAPID_CHECKS=5000 $(GOTEST) -timeout 1h $$($(PROPERTIES))
 	$(GO) test -pgo=off -count 1 -run '^TestRandom(Histories|Leaders)$$' ./upstream/monitor -timeout 1h -args -seeds 2500 -leaders 2500
 	@TEST_TIER=night $(GOTEST) -timeout 30m -run '^TestKafka43Long$$/differential' ./internal/e2e -args -seed 0
+	@TEST_TIER=night $(GOTEST) -timeout 3h -run '^Test(HistoriesWith|SequencesOf)Faults$$' ./internal/e2e/replicas -args -seed 0
 
 # Extra rounds would stop as soon as tiergate passes, so the number is fixed. If a client picks the slow broker half
 # of the time, the direct one avoids that broker in all 8 rounds in one run of 256.
 client-recovery: build ## Java's client, librdkafka and franz-go while brokers move, hang and restart, directly and through tiergate
 	bin/tiergate-loadtest client-recovery --tiergate bin/tiergate --rounds 8 --extra-rounds 0
-
-# In the other events both brokers are alike and work, so a client's choice of broker does not matter.
-CHOICE_EVENTS := swap,new-address,reused-address,reload,upgrade,bootstrap,rolling-restart,kill,freeze,removal,name,stale-metadata,proxy-restart,forwarder
-OTHER_EVENTS  := pause,rotating-name,hosts-reload,slow,slow-tls,burst
-
-client-recovery-short: build
-	bin/tiergate-loadtest client-recovery --tiergate bin/tiergate --rounds 8 --extra-rounds 0 --event $(CHOICE_EVENTS)
-	bin/tiergate-loadtest client-recovery --tiergate bin/tiergate --rounds 2 --extra-rounds 0 --event $(OTHER_EVENTS) --out bin/client-recovery-short
 
 # Full size: 4 GB each way past sleeping readers, 5,000 connections cut, 400 that stall; 10,000
 # connections opened during 20 upgrades.
@@ -69,6 +47,7 @@ GUESTS     := bookworm-arm64 bullseye-amd64
 DATA_PLANE := ./proxy/... ./codec/... ./rewrite/... ./cache/...
 
 test-guests: ## the tests of the data plane and the demo on ARM64 and on Linux 5.10, under QEMU; needs Debian or Ubuntu
+	@.ci/packages guests
 	@.ci/steps $(GUESTS:%=guest-%)
 
 .PRECIOUS: .cache/guest/%/kernel
@@ -76,13 +55,10 @@ test-guests: ## the tests of the data plane and the demo on ARM64 and on Linux 5
 	.ci/guest-kernel $* $(@D)
 
 ON_GUEST = GUEST=$* GOOS=linux GOARCH=$(lastword $(subst -, ,$*))
-guest-%: guest-packages .cache/guest/%/kernel .cache/tools/$(GOTESTSUM)/gotestsum
+guest-%: .cache/guest/%/kernel .cache/tools/$(GOTESTSUM)/gotestsum
 	$(ON_GUEST) $(GO) build -pgo=$(PGO) -ldflags '$(LDFLAGS)' -o bin/guest/$*/ ./cmd/tiergate ./cmd/tiergate-loadtest
 	$(ON_GUEST) .ci/guest bin/guest/$*/tiergate-loadtest demo --tiergate bin/guest/$*/tiergate
 	@$(ON_GUEST) $(GOTEST) -exec "'$(CURDIR)/.ci/guest'" -timeout 1h -p 1 $(DATA_PLANE)
-
-guest-packages:
-	@.ci/packages guests
 
 soak: build ## 40 minutes with faults on real brokers, and whether operators see each of them
 	cd deploy/monitoring && $(GO) test -tags soak -count 1 -timeout 1h -v ./soak
@@ -90,14 +66,8 @@ soak: build ## 40 minutes with faults on real brokers, and whether operators see
 abuse: build ## attacks while 50 clients use the proxy, beside HAProxy; writes bin/abuse
 	bin/tiergate-loadtest abuse --strict --tiergate bin/tiergate --out bin/abuse
 
-day: build ## the faults of a day in 45 minutes on three brokers
-	bin/tiergate-loadtest run day-of-faults --out bin/day
-
-instances: build
-	bin/tiergate-loadtest run instances --out bin/instances
-
-endurance: build
-	bin/tiergate-loadtest run endurance --out bin/endurance
+scenario-%: build ## a built-in scenario of the load test, such as scenario-day-of-faults; writes bin/NAME
+	bin/tiergate-loadtest run $* --out bin/$*
 
 FUZZTIME ?= 30s
 fuzz: ## every fuzz test for FUZZTIME each
@@ -137,24 +107,8 @@ producer-cost: build ## CPU time for producers on a real broker, beside HAProxy 
 replica-cost: $(BUILT) ## acks=all with tiergate and HAProxy between two brokers; BASELINE may name another tiergate binary
 	$(call suites,release,replicas,-run TestCostOfTheWay -args -cost 9 -baseline '$(BASELINE)')
 
-protect-delay: $(BUILT) ## how long prepare --protect delays brokers whose volumes are intact
-	$(call suites,release,protect,-run TestTable/0-new -args -timed)
-
-# OLDER names older binaries that look at the same brokers. TIMED=1 also fails on slow verdicts, and needs an idle machine.
-monitor-scale: $(BUILT) ## the verdicts and alerts on whole leaders: overloaded, recovering, or with 1,000 busy partitions; 25 minutes
-	$(call suites,release,scale,-run '^TestMonitorAtScale$$' -args -older '$(abspath $(OLDER))' $(if $(TIMED),-timed))
-
 monitor-cost: build ## what a broker with 1,000 partitions and its producer feel of the monitor; fails above its bounds; 12 minutes
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -timeout 1h -run '^$$' -v -bench MonitorCost -benchtime 3x ./internal/e2e/scale
 
 connection-cost: build ## CPU time of a new connection and of a TLS handshake; 2 minutes; BASELINE may name another tiergate binary
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -run '^$$' -bench . -benchtime 11x ./internal/e2e/connections -args -baseline '$(BASELINE)'
-
-handshake-storm: $(BUILT) ## 1,000 TLS clients that retry, with a tenth of a core; 3 minutes; BASELINE may name another tiergate binary
-	$(call suites,release,connections,-run Storm -args -baseline '$(BASELINE)')
-
-buffers: $(BUILT) ## pauses, socket memory and CPU time with a real broker, beside HAProxy; needs root; BASELINE may name another tiergate binary
-	$(call suites,release,buffers,-args -baseline '$(BASELINE)')
-
-microbench: ## Go benchmarks of the cores
-	$(GO) test -run '^$$' -bench . -benchmem ./codec/... ./rewrite/... ./proxy/...

@@ -31,13 +31,11 @@ jobs:
         target: ${{ fromJSON(needs.list.outputs.targets) }}
     env:
       TARGET: ${{ matrix.target }}
-      # .ci/run sets these two only when it runs all steps.
-      RACED_ELSEWHERE: "1"
-      TEST_TIER: ci
+      TEST_TIER: ci # .ci/run sets it only when it runs all steps.
     steps:
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0 # The compatibility tests build earlier releases.
+          fetch-depth: 0 # The compatibility tests build the last release.
       - uses: ./.github/actions/setup
       # The tests create network namespaces and install packages, so they run as root.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run ci-packages "$TARGET"

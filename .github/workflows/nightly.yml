@@ -17,7 +17,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - id: list
-        run: echo "targets=$(.ci/release long | jq --raw-input --compact-output 'split(" ")')" >>"$GITHUB_OUTPUT"
+        run: echo "targets=$(.ci/night --list | jq --raw-input --compact-output 'split(" ")')" >>"$GITHUB_OUTPUT"
   test:
     needs: list
     runs-on: ubuntu-24.04

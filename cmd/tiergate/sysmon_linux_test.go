@@ -103,7 +103,7 @@ func checkSlack(t *testing.T, s *serving, slow bool) {
 		slack, err := os.ReadFile("/proc/" + thread.Name() + "/timerslack_ns")
 		if errors.Is(err, fs.ErrPermission) {
 			const missing = "this test needs CAP_SYS_NICE: run it as root, and in Docker with --cap-add SYS_NICE"
-			if os.Getenv("CI") != "true" || os.Geteuid() != 0 { // CI runs it as root in `make unit-root`.
+			if os.Getenv("CI") != "true" || os.Geteuid() != 0 { // CI runs it as root in `make test-root`.
 				t.Skip(missing)
 			}
 			t.Fatal(missing)

@@ -17,10 +17,10 @@ var (
 	wantedAlert    = flag.String("alert", "", "the alert that must fire to the end without a break; without it, none may fire")
 )
 
-// `make monitor-scale` runs this test with what it has scraped from monitors of real brokers.
+// `make suite-scale` runs this test with what it has scraped from monitors of real brokers.
 func TestRecordedSeries(t *testing.T) {
 	if *recordedSeries == "" {
-		t.Skip("needs -series, which `make monitor-scale` gives")
+		t.Skip("needs -series, which `make suite-scale` gives")
 	}
 	series := strings.Split(strings.TrimSpace(string(read(t, *recordedSeries))), "\n")
 	minutes := len(strings.Fields(series[0])) - 1

@@ -33,7 +33,7 @@ func tellTerminal(text string) {
 }
 
 // realBrokers is the first line of every test here. The context ends before the time
-// that `make real` allows, so that failures show what was waited for.
+// that `make suite-e2e` allows, so that failures show what was waited for.
 func realBrokers(t *testing.T) context.Context {
 	t.Helper()
 	stand.NeedBrokers(t)

@@ -21,7 +21,7 @@ import (
 	"tiergate/internal/testkit"
 )
 
-// The type checker finds in seconds what `make cross` finds by compiling all dependencies twice more.
+// The type checker finds in seconds what a cross build finds by compiling all dependencies twice more.
 func TestTypesOnOtherPlatforms(t *testing.T) {
 	makefile, err := os.ReadFile("Makefile")
 	testkit.Must(t, err)

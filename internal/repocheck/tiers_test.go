@@ -21,7 +21,7 @@ var (
 	tierOfPodTests   = regexp.MustCompile(`(?m)^TIER = "(ci|release)"$`)
 )
 
-// tierFaults returns what would keep the tests of a file out of a release, or out of their tier.
+// tierFaults returns what would keep the tests of a file out of their tier.
 func tierFaults(file, source string) (faults []string) {
 	if regexp.MustCompile(`\bstand\.Night\b`).MatchString(source) {
 		faults = append(faults, "something would run only at night: give it the tier Release, and use stand.Repeats for its repeats")
@@ -37,9 +37,9 @@ func tierFaults(file, source string) (faults []string) {
 	return faults
 }
 
-func TestNoTestRunsOnlyAtNight(t *testing.T) {
+func TestEveryTestHasATierThatRuns(t *testing.T) {
 	need(t, "make", "bash")
-	release := outputOf(t, "make", append([]string{"--dry-run", "TEST_TIER=release"}, outputOf(t, ".ci/release", "parts")...)...)
+	night := outputOf(t, "make", append([]string{"--dry-run", "TEST_TIER=night"}, outputOf(t, ".ci/night", "--list")...)...)
 	check := func(file string) {
 		source, err := os.ReadFile(file)
 		testkit.Must(t, err)
@@ -52,18 +52,16 @@ func TestNoTestRunsOnlyAtNight(t *testing.T) {
 		if path.Dir(file) != "internal/repocheck" {
 			check(file)
 		}
-		// The Go-only tests include the package releases.
-		if suite := path.Dir(file); below(suite, []string{"internal/e2e"}) && suite != "internal/e2e/releases" &&
-			strings.HasSuffix(file, "_test.go") && !slices.Contains(release, "./"+suite) {
-			t.Errorf("no part of the release check runs %s", file)
+		if suite := path.Dir(file); below(suite, []string{"internal/e2e"}) && strings.HasSuffix(file, "_test.go") && !slices.Contains(night, "./"+suite) {
+			t.Errorf("the night does not run %s", file)
 		}
 	})
 	modules, err := filepath.Glob("deploy/test/pods/test_*.py")
 	testkit.Must(t, err)
 	for _, file := range modules {
 		check(file)
-		if name := strings.TrimSuffix(path.Base(file), ".py"); !slices.Contains(release, name) && !slices.Contains(release, name+";") {
-			t.Errorf("no part of the release check runs %s", file)
+		if name := strings.TrimSuffix(path.Base(file), ".py"); !slices.Contains(night, name) && !slices.Contains(night, name+";") {
+			t.Errorf("the night does not run %s", file)
 		}
 	}
 }

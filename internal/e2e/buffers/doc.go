@@ -6,7 +6,7 @@
 //
 // By default it runs one short test with a real broker: a consumer or a broker that pauses must stop its sender
 // by the TCP window, without a dropped packet. For a release, it also compares tiergate with direct connections
-// and with HAProxy: pauses of up to a minute, socket memory, and CPU time. That is `make buffers`:
+// and with HAProxy: pauses of up to a minute, socket memory, and CPU time. That is `make suite-buffers`:
 //
 //	TEST_TIER=release go test ./internal/e2e/buffers -v -args -baseline /path/to/an/older/tiergate
 //

@@ -8,5 +8,5 @@
 //
 // TestHistoriesBesideKafka prints the steps of each history that ends worse than its twin. This runs fewer, or other ones:
 //
-//	go test ./internal/e2e/prepare -timeout 1h -v -run TestHistoriesBesideKafka -histories 40 -seed 2
+//	TEST_TIER=release go test ./internal/e2e/prepare -timeout 1h -v -run TestHistoriesBesideKafka -histories 40 -seed 2
 package prepare

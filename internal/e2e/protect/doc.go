@@ -16,7 +16,7 @@
 // TestScenes has the cases that an earlier release got wrong. TestTable has the combinations of layout, stop, new
 // volumes and start, and its first rows cover all pairs of their values. Only the night goes beyond those rows, unless it has -pairs.
 // CI has only two scenes.
-// `make protect` runs everything, and `make protect-delay` times the rows with intact volumes.
+// `make suite-protect` runs everything. With `RUN=TestTable/0-new ARGS=-timed`, it times the rows with intact volumes.
 // This runs one scene, and then a table that can be interrupted and resumed:
 //
 //	TEST_TIER=night go test ./internal/e2e/protect -timeout 1h -v -run TestScenes/3.9.1/all-volumes-lost

@@ -29,5 +29,5 @@
 // In CI, two scenes run with the cases in knownLosses. A release runs all scenes with 371 partitions each, and the night
 // adds two versions. This runs one piece:
 //
-//	go test ./internal/e2e/recovery -timeout 1h -v -run 'TestTable/4.1.1/^skips-2$'
+//	TEST_TIER=release go test ./internal/e2e/recovery -timeout 1h -v -run 'TestTable/4.1.1/^skips-2$'
 package recovery

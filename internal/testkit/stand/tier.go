@@ -4,6 +4,7 @@
 package stand
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"slices"
@@ -13,7 +14,7 @@ import (
 // A Level is a tier of tests. Each includes the ones before it.
 type Level int
 
-// These are the tiers. No test may name Night, because a release runs every test: see Repeats.
+// These are the tiers. No test names Night, which only adds repeats: see Repeats.
 const (
 	Quick Level = iota
 	CI
@@ -31,13 +32,10 @@ func Tier(tb testing.TB, tier Level) {
 	}
 }
 
-// Includes reports whether this run includes a tier. TEST_TIER names the last one. Without it, that is CI, or Release
-// if -run selects tests. It panics for an unknown name, since a typo must not leave tests out.
+// Includes reports whether this run includes a tier. TEST_TIER names the last one. Without it, that is CI.
+// It panics for an unknown name, since a typo must not leave tests out.
 func Includes(tier Level) bool {
-	name := os.Getenv("TEST_TIER")
-	if name == "" {
-		return tier <= CI || tier == Release && isNamed()
-	}
+	name := cmp.Or(os.Getenv("TEST_TIER"), tierNames[CI])
 	last := slices.Index(tierNames, name)
 	if last < 0 {
 		panic(fmt.Sprintf("TEST_TIER is %q, want one of %q", name, tierNames))
