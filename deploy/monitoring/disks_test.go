@@ -28,8 +28,8 @@ func rolling(most, times int) string { return strings.Repeat(fmt.Sprintf("%d-4x3
 func TestPartitionsThatRollTogether(t *testing.T) {
 	rule := only(alerts(t), filling, nearlyFull)
 	half := disk(rolling(660, 6))
-	if len(play(t, only(released(t), filling), 240, half)) == 0 {
-		t.Error("the released rule does not fire, so these values do not show its false alarm")
+	if len(play(t, parse(t, "testdata/linear-forecast.yaml"), 240, half)) == 0 {
+		t.Error("a plain forecast does not fire, so these values do not show its false alarm")
 	}
 	expect(t, "34 to 50 % full", play(t, rule, 240, half), "")
 	// Until Prometheus has seen the disk for over an hour, a disk that is so full may as well be filling.

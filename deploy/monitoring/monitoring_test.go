@@ -39,10 +39,10 @@ func alerts(t *testing.T) []rulefmt.Rule {
 	return parse(t, "alerts.yaml")
 }
 
-// released returns the rules of 1.1.0, with which later ones are compared.
+// released returns the rules of the last release, with which today's are compared.
 func released(t *testing.T) []rulefmt.Rule {
 	t.Helper()
-	return parse(t, "testdata/alerts-1.1.0.yaml")
+	return parse(t, "testdata/alerts-1.4.0.yaml")
 }
 
 // only returns the rules with these names.

@@ -13,7 +13,7 @@ import unittest
 from pathlib import Path
 
 import yaml
-from tools import ROOT, Shell, releases
+from tools import ROOT, Shell
 
 VERSION = "deploy/package/version $(git describe --tags --always --dirty)"
 
@@ -32,8 +32,6 @@ class VersionTest(unittest.TestCase):
 
     def test_this_checkout_is_above_the_releases(self) -> None:
         today = self.shell.run(f"cd {shlex.quote(str(ROOT))}; deploy/package/version $(deploy/package/describe)").strip()
-        for commit in (*releases(), "9999999", "fffffff"):
-            self.assert_ascending([f"0.0.0+{commit}", f"0.0.0.1800000000.2000+{commit}", today])
         _, *released = re.findall(r"^## (\d+\.\S+)$", (ROOT / "CHANGELOG.md").read_text(), re.MULTILINE)
         self.assertIn("1.0.0", released)
         self.assert_ascending([*reversed(released), today])

@@ -109,10 +109,10 @@ def wait_for(what: str, condition: Callable[[], object], seconds: int = PATIENCE
         pause = min(2 * pause, 3)
 
 
-def releases() -> list[str]:
-    """The commits that were released, the oldest first."""
-    [names] = re.findall(r"^RELEASES=\((.*?)\)", (ROOT / ".ci/previous").read_text(), re.MULTILINE)
-    return str(names).split()
+def last_release() -> str:
+    """The commit of the last release."""
+    [commit] = re.findall(r"^RELEASE=(\w+)", (ROOT / ".ci/previous").read_text(), re.MULTILINE)
+    return str(commit)
 
 
 def example(name: str) -> str:

@@ -170,7 +170,7 @@ func (s *secured) testOffsets(t *testing.T, ctx context.Context, g *guard, login
 func (s *secured) testLoad(t *testing.T, ctx context.Context, broker string, login ...string) {
 	t.Helper()
 	program, scenario := s.file("tiergate-loadtest"), s.file("load.yaml")
-	output(t, ctx, "go", "build", "-o", program, "tiergate/cmd/loadtest")
+	output(t, ctx, "go", "build", "-o", program, "tiergate/cmd/tiergate-loadtest")
 	must(t, authority.Write(scenario, fmt.Appendf(nil, `
 name: existing-cluster
 topics: [{name: %sshared, tiered: true, records: 100, record_size: 100}]

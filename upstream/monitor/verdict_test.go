@@ -4,12 +4,11 @@
 package monitor
 
 import (
-	"bytes"
-	"encoding/gob"
 	"flag"
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"os"
 	"testing"
 	"time"
 
@@ -383,49 +382,23 @@ func TestUnprovedSlowCopiesGetNoAllClear(t *testing.T) {
 	}
 }
 
-// An upgrade from 1.1.0 keeps what its probes have proved, and drops its estimates.
-func TestHistoryOfRelease(t *testing.T) {
-	l := newLeader(topicConfig{segmentBytes: 2000, segmentMs: math.MaxInt64})
-	l.storage, l.noMetadata, l.epoch = fails, true, 7
-	l.run(20, 10, 0)
-	type released struct {
-		First, End                int64
-		Seen, Closed, Proved, Due instant
-		Dated                     bool
-	}
-	var state bytes.Buffer
-	if err := gob.NewEncoder(&state).Encode([]struct {
-		Topic   string
-		Backlog released
-	}{{"t", released{End: 400, Seen: l.now, Closed: l.now - day, Proved: l.now - 10*minute, Due: l.now - day, Dated: true}}}); err != nil {
+// The file is what 1.4.0 hands over after these rounds. A monitor without a history would know of no overdue time.
+func TestHistoryOfTheLastRelease(t *testing.T) {
+	l := smallSegments()
+	l.storage = fails
+	l.run(40, 10, 0)
+	history, err := os.ReadFile("testdata/history-1.4.0.gob")
+	if err != nil {
 		t.Fatal(err)
 	}
 	next := &Monitor{}
-	if err := next.Restore(state.Bytes()); err != nil {
+	if err := next.Restore(history); err != nil {
 		t.Fatal(err)
 	}
 	l.restartMonitor()
 	l.last = next.restored[0]
-	if got := l.round().Verdict().By(); got != 10*time.Minute {
-		t.Errorf("overdue by %v, want 10m", got)
-	}
-}
-
-// 1.2.0 and 1.3.0 read the first sample of a waiting partition's pace without a check, so a way back must find one.
-func TestHistoryForEarlierRelease(t *testing.T) {
-	l := smallSegments()
-	l.storage = fails
-	l.run(5, 10, 0)
-	var all []struct {
-		Bounds struct {
-			Wait *struct{ Pace struct{ Backlogs []sample } }
-		}
-	}
-	if err := gob.NewDecoder(bytes.NewReader((&Monitor{partitions: []*Partition{l.last}}).Save())).Decode(&all); err != nil {
-		t.Fatal(err)
-	}
-	if got, want := all[0].Bounds.Wait.Pace.Backlogs, (sample{100, l.now}); len(got) != 1 || got[0] != want {
-		t.Errorf("samples %v, want only %v", got, want)
+	if got, want := l.round().Verdict().By(), 38*time.Minute+55*time.Second; got != want {
+		t.Errorf("overdue by %v, want %v", got, want)
 	}
 }
 

@@ -4,9 +4,12 @@
 package releases
 
 import (
+	"os"
 	"regexp"
+	"strings"
 	"testing"
 
+	"tiergate/internal/testkit"
 	"tiergate/internal/testkit/stand"
 )
 
@@ -21,5 +24,19 @@ func TestKeysAfterTheUpgradeSteps(t *testing.T) {
 		s := newScene(t, r)
 		s.write(t, "keys.yaml", undecided.ReplaceAll(s.read(t, "keys.yaml"), []byte("${1}share_identity: true, ")))
 		s.output(t, "tiergate serve --config keys.yaml --dry-run")
+	})
+}
+
+// The file that init of a release wrote is still accepted.
+func TestFileOfInit(t *testing.T) {
+	stand.Tier(t, stand.CI)
+	forEachRelease(t, func(t *testing.T, r release) {
+		s := newScene(t, r)
+		if *record != "" {
+			written := strings.ReplaceAll(string(s.output(t, "tiergate init -b @BROKER@")), s.words.Replace("@BROKER@"), "@BROKER@")
+			testkit.Must(t, os.WriteFile(r.path("init.yaml"), []byte(written), 0o644))
+		}
+		s.write(t, "init.yaml", []byte(s.words.Replace(r.read(t, "init.yaml"))))
+		s.output(t, "tiergate serve --config init.yaml --dry-run")
 	})
 }

@@ -27,6 +27,9 @@ func TestScenarioRuns(t *testing.T) {
 			files = append(files, e.Name())
 		}
 		r.expectRecorded(t, "files.txt", files)
+		if *record != "" {
+			testkit.Must(t, os.WriteFile(r.path("report.json"), s.read(t, "out/report.json"), 0o644))
+		}
 	})
 }
 

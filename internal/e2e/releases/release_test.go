@@ -53,8 +53,8 @@ func build(into string) error {
 	if err := stand.Build(into, "-pgo=off"); err != nil {
 		return err
 	}
-	if out, err := exec.Command("go", "build", "-pgo=off", "-o", filepath.Join(into, "tiergate-loadtest"), "tiergate/cmd/loadtest").CombinedOutput(); err != nil {
-		return fmt.Errorf("go build tiergate/cmd/loadtest: %w\n%s", err, out)
+	if out, err := exec.Command("go", "build", "-pgo=off", "-o", filepath.Join(into, "tiergate-loadtest"), "tiergate/cmd/tiergate-loadtest").CombinedOutput(); err != nil {
+		return fmt.Errorf("go build tiergate/cmd/tiergate-loadtest: %w\n%s", err, out)
 	}
 	return nil
 }

@@ -60,12 +60,8 @@ func TestServe(t *testing.T) {
 		}
 		r.expect(t, "routes.txt", routes)
 
-		if slices.Contains(routes, "POST /drain 200 text/plain") {
-			if err := g.Process().Err(); err != nil {
-				t.Errorf("after POST /drain: %v", err)
-			}
-		} else if err := g.Stop(); err != nil {
-			t.Error(err)
+		if err := g.Process().Err(); err != nil {
+			t.Errorf("after POST /drain: %v", err)
 		}
 		r.expectRecorded(t, "log-stop.txt", lineKeys(t, "", stopLines.Find(readLog(t, g))))
 	})
@@ -79,18 +75,12 @@ func outputKeys(t *testing.T, s *scene, g *gate.Gate) []string {
 		t.Errorf("the proxy does not serve -6:\n%s", offsets)
 	}
 	keys := lineKeys(t, "offsets", offsets)
-	if process, err := g.Get(t.Context(), "/process"); err == nil { // not in every release; its keys would be missed
-		keys = append(keys, jsonKeys(t, "/process", []byte(process))...)
-	}
-	if check := s.run(t, "tiergate check --config tiergate.yaml --json"); check.code != 64 { // nor is this flag
-		keys = append(keys, jsonKeys(t, "check", check.stdout.Bytes())...)
-	}
-	if replicas := s.run(t, "tiergate replicas -b @BROKER@ --json"); replicas.code != 64 { // nor is this command
-		keys = append(keys, lineKeys(t, "replicas", replicas.stdout.Bytes())...)
-	}
-	if verdict := s.run(t, "tiergate offsets -b @BROKER@ -t payments --check --json"); verdict.code != 64 { // nor is --check
-		keys = append(keys, lineKeys(t, "verdict", verdict.stdout.Bytes())...)
-	}
+	process, err := g.Get(t.Context(), "/process")
+	testkit.Must(t, err)
+	keys = append(keys, jsonKeys(t, "/process", []byte(process))...)
+	keys = append(keys, jsonKeys(t, "check", s.run(t, "tiergate check --config tiergate.yaml --json").stdout.Bytes())...)
+	keys = append(keys, lineKeys(t, "replicas", s.run(t, "tiergate replicas -b @BROKER@ --json").stdout.Bytes())...)
+	keys = append(keys, lineKeys(t, "verdict", s.run(t, "tiergate offsets -b @BROKER@ -t payments --check --json").stdout.Bytes())...)
 	return keys
 }
 

@@ -29,23 +29,17 @@ import (
 	"tiergate/loadtest/kafka"
 )
 
-var previous = flag.String("previous", "", "`folders` with the binaries of releases, named as in testdata and separated as in PATH; .ci/previous builds them")
+var previous = flag.String("previous", "", "a `folder` with the binaries of the last release, named as in testdata; .ci/previous builds them")
 
-// A process of each release hands its sockets over to today's binary while clients work.
+// A process of the last release hands its sockets over to today's binary while clients work.
 func TestUpgrade(t *testing.T) {
 	stand.Tier(t, stand.CI)
 	if *previous == "" {
-		t.Fatal("no -previous: run .ci/previous upgrade")
+		t.Fatal("no -previous: run make previous")
 	}
-	for _, folder := range filepath.SplitList(*previous) {
-		t.Run(filepath.Base(folder), func(t *testing.T) { upgradeFrom(t, folder) })
-	}
-}
-
-func upgradeFrom(t *testing.T, folder string) {
-	s := newScene(t, release(filepath.Base(folder)))
+	s := newScene(t, release(filepath.Base(*previous)))
 	installed := filepath.Join(s.folder, "tiergate")
-	install(t, folder, installed)
+	install(t, *previous, installed)
 	g := s.serve(t, installed)
 	old := g.Process()
 	t.Cleanup(func() { _ = syscall.Kill(-old.PID(), syscall.SIGKILL) }) // the successor stays in its group

@@ -261,3 +261,19 @@ func TestAHeldRestoreClaimsNoCopy(t *testing.T) {
 		t.Errorf("got exit code %d:\n%s", code, out)
 	}
 }
+
+// testdata/disk-1.4.0 is what that release has prepared. Git keeps no empty directory, so the test adds its latch.
+func TestDiskOfTheLastRelease(t *testing.T) {
+	s := newScene(t)
+	testkit.Must(t, os.CopyFS(s.dirs[0], os.DirFS("testdata/disk-1.4.0")))
+	before := s.files()
+	s.expect(t.Context(), 0, `"prepared":[]`, atX)
+	if !maps.Equal(s.files(), before) {
+		t.Errorf("the disk has changed from %q to %q", before, s.files())
+	}
+
+	testkit.Must(t, os.Mkdir(s.dirs[0]+"/TIERGATE_RESTORE_IS_NOT_FINISHED__run_tiergate_prepare_again", 0o755))
+	if got := s.latches(); got != 1 {
+		t.Errorf("found %d latches, want 1", got)
+	}
+}
