@@ -35,11 +35,10 @@ linters:
           list-mode: lax
           files:
             - "!$test"
-            - "!${config-path}/{loadtest,cmd/loadtest,cmd/tiergate-loadtest,cmd/internal/loadtest}/**"
+            - "!${config-path}/{loadtest,cmd/tiergate-loadtest}/**"
             - "!${config-path}/internal/{lab,testkit,e2e,repocheck}/**"
           deny:
             - pkg: tiergate/loadtest
-            - pkg: tiergate/cmd/internal/loadtest
             - pkg: tiergate/internal/lab/
         # Only tests use the test support.
         test-support:

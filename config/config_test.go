@@ -261,8 +261,6 @@ func TestKeyFaults(t *testing.T) {
 		`f:7:5: listeners[0].advertized_host: unknown key: did you mean "advertised_host"?`)
 	f(with(t, "upstream:", "upstreams:"), `f:1:1: upstreams: unknown key: did you mean "upstream"?`)
 	f(with(t, "bootstrap_servers", "Bootstrap_Server"), `f:2:3: upstream.Bootstrap_Server: unknown key: did you mean "bootstrap_servers"?`)
-	f(readmeFile+"limits:\n  verdict_timeout: 2s\n  remote_storage_timeout: 3s\n",
-		`f:12:3: limits.verdict_timeout: is the old name of remote_storage_timeout (line 13): remove one of them`)
 	// The right key beside the misspelt one is still checked.
 	f(with(t, "    nodes:", "    node: x\n    nodes:", "9200-9209\" ", "9209-9200\" "),
 		`f:6:5: listeners[0].node: unknown key: did you mean "nodes"?`,

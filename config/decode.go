@@ -28,7 +28,7 @@ func newDecoder(file, folder string) *decoder {
 	d.Decoder = strictyaml.NewDecoder(file, strictyaml.Schema{
 		Empty:  "at least upstream.bootstrap_servers and listeners; start from docs/tiergate.example.yaml",
 		Scalar: yamlScalar, Synonym: synonym, Custom: d.custom, Wanted: wanted, Defaults: setDefaults,
-		Secret: mayHaveSecret, Renamed: renamed, Keys: Keys,
+		Secret: mayHaveSecret, Keys: Keys,
 	})
 	return d
 }

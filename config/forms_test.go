@@ -72,8 +72,6 @@ func TestFormsOfValues(t *testing.T) {
 	f(secured("", "    tls: {cert_file: ~/both.pem, client_ca_file: ~/ca.pem, client_auth: VALUE}\n"), "request", "requested")
 	f(secured("  sasl: {mechanism: VALUE, username: u, password_env: HOME}\n", ""), "SCRAM-SHA-512", "scram-sha-512", "SCRAM_SHA_512")
 	f(secured("  sasl: {mechanism: PLAIN, username: VALUE, password_env: HOME}\n", ""), "alice", `"${KAFKA_USER}"`)
-	f(readmeFile+"tiering: {VALUE: 2m}", "status_ttl", "verdict_ttl")
-	f(readmeFile+"limits: {VALUE: 2m}", "remote_storage_timeout", "verdict_timeout")
 }
 
 func TestFormsOfFiles(t *testing.T) {
@@ -99,20 +97,6 @@ func TestFormsOfFiles(t *testing.T) {
 	wantFaults(t, readmeFile+`monitor: {topics: ","}`, `f:11:19: monitor.topics[0]: invalid topic pattern ",": want `+wantPattern)
 	if _, err := Load("/dev/zero"); fmt.Sprint(err) != "cannot read the configuration: read /dev/zero: is larger than 4 MiB" {
 		t.Errorf("/dev/zero: %v", err)
-	}
-}
-
-func TestOldKeysHaveNotes(t *testing.T) {
-	c, err := Parse("f", []byte(readmeFile+"tiering: {verdict_ttl: 1m}\nlimits: {verdict_timeout: 2s}\n"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	want := []string{
-		`f:11:11: tiering.verdict_ttl: renamed key: write "status_ttl" instead`,
-		`f:12:10: limits.verdict_timeout: renamed key: write "remote_storage_timeout" instead`,
-	}
-	if got := c.Notes(); !slices.Equal(got, want) {
-		t.Errorf("got %q, want %q", got, want)
 	}
 }
 

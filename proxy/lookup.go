@@ -89,7 +89,7 @@ func (s *session) serveListOffsets(frame []byte, version int16) ([]byte, error) 
 	return s.work(&s.requests, len(frame), func() error { return r.parse(s, frame) }, func() ([]byte, error) { return r.start(s) })
 }
 
-// listOffsetsRequest is the result of Conversation.ClientListOffsets, with the version that the client used.
+// listOffsetsRequest is the result of Conversation.ListOffsets, with the version that the client used.
 type listOffsetsRequest struct {
 	step    rewrite.Step
 	frame   []byte
@@ -102,7 +102,7 @@ type listOffsetsRequest struct {
 // parse decides what becomes of the request. It may run off the loop.
 func (r *listOffsetsRequest) parse(s *session, frame []byte) (err error) {
 	r.converted = r.version != codec.RequestVersion(frame)
-	if r.step, r.frame, r.machine, err = s.conversation.ClientListOffsets(frame); err != nil {
+	if r.step, r.frame, r.machine, err = s.conversation.ListOffsets(frame); err != nil {
 		return fmt.Errorf("list offsets request: %w", err)
 	}
 	return nil

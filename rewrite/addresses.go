@@ -48,10 +48,6 @@ type PortRange struct {
 	FirstPort int32
 	// Count is the number of ports; FirstPort+Count-1 is 65535 at the most.
 	Count int32
-	// Taken has no effect.
-	//
-	// Deprecated: no port outside the range is advertised.
-	Taken []int32
 }
 
 // Advertised implements Addresses. A node outside the range has port 1.

@@ -136,15 +136,12 @@ func (v *Conversation) Learn(version int16, frame []byte) error {
 
 // learn records the versions from the rows of a successful response.
 func (v *Conversation) learn(rows []versionRow) {
-	offers, fetches := codec.NoVersions(), false
+	offers := codec.NoVersions()
 	for _, r := range rows {
-		fetches = fetches || r.key == codec.KeyFetch && r.min <= codec.FetchGuard && codec.FetchGuard <= r.max
 		offers.Add(r.key, r.min, r.max)
 	}
 	v.broker = brokerVersions{support: v.rules.SupportOf(offers), listOffsets: max(0, offers.ListOffsets.Highest)}
 	v.broker.metadata = max(0, offers.Metadata.Highest)
-	v.broker.guards = fetches && offers.ListOffsets.Has(codec.ListOffsetsTiered) &&
-		offers.OffsetForLeaderEpoch.Has(codec.OffsetForLeaderEpochLookup)
 }
 
 // apiVersions changes an ApiVersions response on its way to the client. Version numbers have a fixed width, so they

@@ -37,8 +37,6 @@ type brokerVersions struct {
 	support     Support
 	listOffsets int16
 	metadata    int16
-	// guards is true if the broker supports all the lookups that are needed to serve a replica.
-	guards bool
 }
 
 // Conversation is the state that the rules need for one session, mainly the versions that the broker reported in
@@ -139,11 +137,11 @@ func (v *Conversation) PendingUploadDone(r pendingupload.Report) {
 	}
 }
 
-// ClientListOffsets decides what to do with a complete ListOffsets request for which Request returned Hold. It may
+// ListOffsets decides what to do with a complete ListOffsets request for which Request returned Hold. It may
 // change frame in place. With Forward, the returned slice shares frame's array and goes to the broker. With
 // NeedVersions, the slice is frame, unchanged. With LookUp, the returned machine keeps its own copy of the request.
 // Replicas are treated like other clients.
-func (v *Conversation) ClientListOffsets(frame []byte) (Step, []byte, *pendingupload.Machine, error) {
+func (v *Conversation) ListOffsets(frame []byte) (Step, []byte, *pendingupload.Machine, error) {
 	version := codec.RequestVersion(frame)
 	if v.listOffsetsTreatment(version) == Opaque {
 		return Forward, frame, nil, nil

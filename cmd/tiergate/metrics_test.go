@@ -152,9 +152,6 @@ func metricsTable(page string) string {
 	return table.String()
 }
 
-// deprecatedRow is left out of the documentation: CHANGELOG.md has these names.
-var deprecatedRow = regexp.MustCompile(`(?m)^.* \| Deprecated: .*\n`)
-
 // The table in the documentation is that of the metrics that a process shows.
 func TestMetricsPage(t *testing.T) {
 	page := scrapeAll(t)
@@ -163,7 +160,7 @@ func TestMetricsPage(t *testing.T) {
 		t.Fatal(err)
 	}
 	before, _, found := strings.Cut(string(doc), "| metric | type |")
-	want := before + deprecatedRow.ReplaceAllString(metricsTable(page), "")
+	want := before + metricsTable(page)
 	if *update {
 		if err := os.WriteFile(metricsDoc, []byte(want), 0o644); err != nil {
 			t.Fatal(err)

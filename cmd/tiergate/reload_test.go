@@ -274,18 +274,3 @@ func (p *process) pid(t *testing.T) int {
 	}
 	return status.PID
 }
-
-// An old spelling works, and is logged once.
-func TestOldKeysAreLogged(t *testing.T) {
-	s := newServing(t)
-	s.edit(t, "admin:", "tiering: {verdict_ttl: 1m}\n#limits\nadmin:")
-	s.start(t)
-	s.edit(t, "#limits", "limits: {verdict_timeout: 5s}")
-	for range 2 {
-		s.wantReload(t, "reloaded", 0)
-	}
-	s.awaitLines(t, 2, "the configuration was reloaded")
-	if got := s.lines("should be changed"); len(got) != 2 || !strings.Contains(got[0], "status_ttl") || !strings.Contains(got[1], "remote_storage_timeout") {
-		t.Errorf("got %q, want one line with each new spelling", got)
-	}
-}

@@ -97,11 +97,7 @@ func (c *ServeCmd) run(stop program.Stop, opts gateway.Options) error {
 		return bootstrap.ErrStdin
 	}
 	if source.File == "" {
-		kept, err := opts.From.NodePorts(stop.Soon)
-		if err != nil {
-			return err
-		}
-		source.KeptPorts = kept
+		source.KeptPorts = opts.From.NodePorts()
 	}
 	loaded, err := source.Load(stop.Soon, opts.Build.Software(), opts.Err)
 	if errors.Is(err, loginconfig.ErrUndecided) && opts.From.There() {

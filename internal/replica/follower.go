@@ -49,8 +49,6 @@ type Follower struct {
 	opts Options
 	// highest is the leader's highest version of ListOffsets, or -1 while that is unknown.
 	highest int16
-	// relayed: an older tiergate is nearer to the follower, and sends its own lookups with the replica's id.
-	relayed bool
 	pace    pace
 	session session
 	// After lookups that were slow, those that can wait go on at lookupRestEnd, and the own client's at ownPauseEnd.

@@ -224,15 +224,3 @@ func TestHiddenPartitionCostsNoLookup(t *testing.T) {
 		t.Error("it is looked into")
 	}
 }
-
-// tiergate 6d534f6 sends its lookups with the replica's id.
-func TestLookupsOfAnOlderTiergate(t *testing.T) {
-	w := newWorld(usualLeader(), everyone, nil)
-	w.holds(447)
-	for _, timestamp := range []int64{-4, -2, -5, -1} {
-		w.listOffset(timestamp)
-	}
-	if local, _ := w.listOffset(codec.EarliestLocalTimestamp); local != 100 || w.run(3) < 0 || w.dropped > 0 {
-		t.Errorf("it gets the local start %d, and %d records are dropped: %q", local, w.dropped, w.story())
-	}
-}

@@ -56,16 +56,9 @@ func (f *Follower) Take(frame []byte, mode rewrite.ReplicaBootstrap) *ListOffset
 
 // hear takes what a ListOffsets request says of a replica and its fetcher. p may be nil.
 func (f *Follower) hear(p *partition, timestamp int64) {
-	switch building := f.pace.building; {
-	case timestamp == codec.LatestTieredTimestamp:
-		// No follower requests -5. So the -4 before it was a lookup too, and no build has begun.
-		f.relayed, f.pace.building = true, nil
-		if p != nil {
-			p.becomeStarted()
-		}
-	case building != nil && building == p && timestamp == codec.LatestTimestamp: // the last step of a build
+	if p != nil && f.pace.building == p && timestamp == codec.LatestTimestamp { // the last step of a build
 		f.pace.succeed(f.opts.Now())
-	default:
+	} else {
 		f.pace.fail(f.opts.Now())
 	}
 	if p != nil && p.reason != 0 {
@@ -79,7 +72,7 @@ func (f *Follower) rewound(topic string, wanted kmsg.ListOffsetsRequestTopicPart
 
 // begins reports whether a timestamp is that of a build which tiergate can take part in.
 func (f *Follower) begins(timestamp int64) bool {
-	local := timestamp == codec.EarliestLocalTimestamp && !f.relayed
+	local := timestamp == codec.EarliestLocalTimestamp
 	return (local || timestamp == codec.EarliestPendingUploadTimestamp) && (f.highest < 0 || f.highest >= codec.ListOffsetsTiered)
 }
 

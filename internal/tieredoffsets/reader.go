@@ -124,7 +124,7 @@ func (r proxied) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, 
 	if err != nil {
 		return nil, err
 	}
-	step, frame, exchange, err := r.talk.ClientListOffsets(request)
+	step, frame, exchange, err := r.talk.ListOffsets(request)
 	switch {
 	case err != nil:
 		return nil, err

@@ -204,7 +204,7 @@ func CostTable(costs []Cost) report.Table {
 		}
 		path := "directly"
 		if c.Proxied {
-			path = string(Through)
+			path = through
 		}
 		table.Rows = append(table.Rows, []string{
 			c.Kafka, path, cell(func(r CostRound) float64 { return r.MiBPerSecond }),

@@ -10,6 +10,4 @@
 // MeasureRebuild compares the ways to rebuild a wiped broker. ShowPrepare demonstrates one of them, tiergate prepare.
 //
 // MeasureCost measures producers with acks=all, with and without tiergate on the replication path.
-//
-// The deprecated types and functions simulate a replica over the wire. Run does not use them.
 package follower

@@ -53,7 +53,6 @@ const (
 // Row is the rebuild of one case's replicas.
 type Row struct {
 	Case, Kafka string
-	Path        Path
 	Policy      Policy
 	Outcome
 	// WaitsFor is what the replica had to wait for; "" if nothing.
@@ -86,21 +85,8 @@ type Outcome struct {
 	CaughtUp time.Duration
 }
 
-// Path is how a replica reaches its leader.
-type Path string
-
-const (
-	// Through is the path of every row of Run.
-	Through Path = "through tiergate"
-	// Direct is a simulated replica without tiergate.
-	//
-	// Deprecated: Run returns no such row.
-	Direct Path = "directly"
-	// Own is Kafka's own follower without tiergate.
-	//
-	// Deprecated: Run returns no such row.
-	Own Path = "by itself"
-)
+// through is how the replica of every row reaches its leader.
+const through = "through tiergate"
 
 // The nodes of a cluster. The third one runs only if a case needs another leader.
 const (
@@ -234,7 +220,7 @@ func (l *lab) rebuild(ctx context.Context, r round) error {
 	if err := node.Start(ctx); err != nil {
 		return err
 	}
-	row := Row{Kafka: l.version, Follower: r.follower, Path: Through, Policy: r.policy, BrokerStart: time.Since(launched)}
+	row := Row{Kafka: l.version, Follower: r.follower, Policy: r.policy, BrokerStart: time.Since(launched)}
 	if err := forAll(ctx, topics, func(ctx context.Context, t *topic) error {
 		t.row = row
 		return t.catchUp(ctx, r, launched)

@@ -59,7 +59,7 @@ func Tables(rows []Row) []report.Table {
 		if !slices.Contains(times.Head, r.brokers()) {
 			times.Head = append(times.Head, r.brokers())
 		}
-		all.Rows = append(all.Rows, []string{r.brokers(), string(r.Path), r.Case, string(r.Policy), strings.Join(r.Steps, "; ")})
+		all.Rows = append(all.Rows, []string{r.brokers(), through, r.Case, string(r.Policy), strings.Join(r.Steps, "; ")})
 	}
 	for _, name := range cases {
 		of := slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return r.Case != name })

@@ -16,7 +16,6 @@ func (s *System) addBuffers() {
 	s.LimitUnsent = func(fd, bytes int) { _ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, bytes) }
 	settable := largestSettableBuffer()
 	s.LimitReceiveBuffer = func(fd, limit int) int { return limitReceiveBuffer(fd, limit, settable) }
-	s.addDeprecated()
 }
 
 // largestSettableBuffer returns the largest size that setReceiveBuffer can give, which is twice

@@ -4,8 +4,6 @@
 package reactor
 
 import (
-	"time"
-
 	"golang.org/x/sys/unix"
 )
 
@@ -29,10 +27,6 @@ type System struct {
 	LimitReceiveBuffer func(fd, limit int) (room int)
 	// LimitUnsent sets TCP_NOTSENT_LOWAT.
 	LimitUnsent func(fd, bytes int)
-	// RoundTrip, FixWindow and TrimReceiveBuffer serve the deprecated methods of Conn with these names, and may be nil.
-	RoundTrip         func(fd int) time.Duration
-	FixWindow         func(fd, bytes, mark int) error
-	TrimReceiveBuffer func(fd, limit int)
 	// Unacknowledged returns how many bytes in a socket's send queue the peer has not acknowledged.
 	// A FIN counts as one. It returns 0 if the system does not say.
 	Unacknowledged func(fd int) int

@@ -176,7 +176,7 @@
 //
 // # Replicas
 //
-// Package internal/replica decides where a follower starts. NewReplica remains for programs that use it.
+// Package internal/replica decides where a follower starts.
 //
 // # Brokers without -5
 //

@@ -91,7 +91,7 @@ func (m *Machine) count() {
 				m.report.Codes = map[int16]int{}
 			}
 			m.report.Codes[p.errorCode]++
-		case undecided, searching, doubtful, outdated, unguarded:
+		case undecided, searching, doubtful, outdated:
 			panic("pending upload: finished with a partition undecided")
 		}
 	}

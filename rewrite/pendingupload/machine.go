@@ -212,8 +212,6 @@ func (m *Machine) Ready() (a Lookup, ok bool) {
 		return m.epochLookup(), true
 	case k == topicIDs:
 		return m.topicIDLookup(), true
-	case k == abortedTransactions:
-		return m.variant.(*replica).guardLookup(), true
 	case k == m.ownKind && m.own.frame != nil:
 		return m.ownLookup(), true
 	default:
@@ -229,8 +227,8 @@ func (m *Machine) State() State {
 	return stages[m.stage].state
 }
 
-// Step takes the complete response frame for the oldest unanswered lookup. For a Fetch response, the first
-// GuardFront bytes are enough. The caller must check the correlation id, and may reuse response after the call.
+// Step takes the complete response frame for the oldest unanswered lookup.
+// The caller must check the correlation id, and may reuse response after the call.
 // After an error the machine is unusable.
 func (m *Machine) Step(response []byte) error {
 	if m.broken != nil {

@@ -23,8 +23,6 @@ const (
 	doubtful
 	// outdated partitions wait for newer knowledge of what is uploaded: see older.go.
 	outdated
-	// unguarded partitions wait for their Fetch: see deprecated_guard.go.
-	unguarded
 	// withOffset partitions have an offset as their result.
 	withOffset
 	// empty partitions have nothing that waits for an upload.
@@ -42,8 +40,7 @@ const (
 	placed flags = 1 << (iota + lookups)
 	// open means that -5 and -1 alone do not decide the result.
 	open
-	// exact means that the broker returned the epoch of the result. For a replica, it means that the epoch is the
-	// leader's own.
+	// exact means that the broker returned the epoch of the result.
 	exact
 	// moved means that the local log starts above the log start, so something was uploaded.
 	moved

@@ -19,8 +19,6 @@ const (
 	epochEnds = lookups
 	// topicIDs is a Metadata request.
 	topicIDs = epochEnds + 1
-	// abortedTransactions is a Fetch request.
-	abortedTransactions = topicIDs + 1
 )
 
 // timestamp returns what a ListOffsets lookup requests.
@@ -55,14 +53,6 @@ const (
 	// uploadedPartsAgain waits for newer uploaded offsets, because the first ones were out of date.
 	uploadedPartsAgain
 
-	// replicaLookups requests -4, -5 and -1. This stage and the next two belong to the machine that serves a
-	// replica: see deprecated_replica.go.
-	replicaLookups
-	// replicaEpochs requests the end of the last uploaded offset's epoch.
-	replicaEpochs
-	// replicaGuard requests the aborted transactions of one partition.
-	replicaGuard
-
 	// finished means that the response is complete.
 	finished
 )
@@ -90,10 +80,6 @@ var stages = [...]struct {
 	lineage:            {AwaitResponses, undecided, []kind{epochEnds, topicIDs}, []stage{lineage, floors, uploadedPartsAgain}},
 	floors:             {AwaitResponses, searching, []kind{epochEnds}, []stage{floors, uploadedPartsAgain}},
 	uploadedPartsAgain: {AwaitUploaded, outdated, nil, []stage{lineage, floors}},
-
-	replicaLookups: {AwaitResponses, undecided, []kind{localStart, highestRemote, lastFetchable}, []stage{replicaEpochs, replicaGuard}},
-	replicaEpochs:  {AwaitResponses, searching, []kind{epochEnds}, []stage{replicaGuard}},
-	replicaGuard:   {AwaitResponses, unguarded, []kind{abortedTransactions}, []stage{replicaGuard}},
 
 	finished: {state: Done},
 }

@@ -20,20 +20,16 @@ import (
 // TestTranscripts runs the scripts in testdata/transcripts. A script is one exchange after the
 // other; its commands are:
 //
-//	new [two|older|bootstrap] [version=10] [client=c] [correlation=7] [replica=-1] [isolation=0] [timeout=30000]
+//	new [two|older] [version=10] [client=c] [correlation=7] [replica=-1] [isolation=0] [timeout=30000]
 //	<topic> <partition> <timestamp> [<current leader epoch>]
 //		a client's request of version 11; client=null is the null client id; with older
-//		the machine is for a broker whose ListOffsets ends at version 8, with bootstrap for a replica
+//		the machine is for a broker whose ListOffsets ends at version 8
 //
 //	reply [throttle=0]
 //	<topic> <partition> <offset>/<epoch>           or error=<code>
 //		the response to the oldest lookup; to an epoch round it is <epoch>/<end offset>
 //	<topic> <id>
 //		to Metadata: a number that is the topic's id
-//
-//	fetched
-//	<last stable offset> [<first offset of an aborted transaction>...]
-//		the response to a Fetch
 //
 //	reply-hex
 //	<hex of a whole frame>
@@ -46,9 +42,8 @@ import (
 //
 //	response
 //	report
-//	decisions
 //
-// Every command but the last three prints the error, if there is one, the state, and the
+// Every command but the last two prints the error, if there is one, the state, and the
 // lookups that became ready.
 func TestTranscripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/transcripts", func(t *testing.T, path string) {
@@ -77,21 +72,6 @@ func (tr *transcript) command(t *testing.T, d *datadriven.TestData) string {
 		}
 		*tr = transcript{m: m}
 		return tr.after(t, nil)
-	case "fetched":
-		topic, p := fetchOf(t, tr.queue[0].Frame)
-		tr.queue = tr.queue[1:]
-		var offsets []int64
-		for f := range strings.FieldsSeq(d.Input) {
-			offsets = append(offsets, number(t, d, f))
-		}
-		return tr.after(t, tr.m.Step(encodeFetch(fetchResponse(topic, p.Partition, offsets[0], offsets[1:]...))))
-	case "decisions":
-		_, decisions, _ := tr.m.Decisions()
-		var b strings.Builder
-		for _, decision := range decisions {
-			fmt.Fprintf(&b, "%+v\n", decision)
-		}
-		return b.String()
 	case "reply":
 		return tr.after(t, tr.m.Step(tr.reply(t, d)))
 	case "reply-hex":
@@ -120,9 +100,6 @@ func (tr *transcript) command(t *testing.T, d *datadriven.TestData) string {
 func transcriptMachine(t *testing.T, d *datadriven.TestData, version int16) (*Machine, error) {
 	frame := transcriptRequest(t, d)
 	switch {
-	case d.HasArg("bootstrap"):
-		r, err := ParseRequest(frame)
-		return NewReplica(r, version, AlsoEarliestLocal), err
 	case d.HasArg("older"):
 		return newMachine(frame, codec.ListOffsetsLocal, AllFour)
 	case d.HasArg("two"):
@@ -289,10 +266,6 @@ func transcriptStatus(t *testing.T, d *datadriven.TestData, topic string) codec.
 
 // printLookup prints a request in one line per topic.
 func printLookup(t *testing.T, a Lookup) string {
-	if a.Key == codec.KeyFetch {
-		topic, p := fetchOf(t, a.Frame)
-		return fmt.Sprintf("> Fetch v%d: %s [%d at %d epoch %d bytes %d]\n", a.Version, topic, p.Partition, p.FetchOffset, p.CurrentLeaderEpoch, p.PartitionMaxBytes)
-	}
 	var b strings.Builder
 	clientID, _, err := codec.RequestBody(a.Frame, codec.Flexible)
 	if err != nil {

@@ -3,9 +3,9 @@
 
 package pendingupload
 
-// variant is what differs between the three kinds of machine: plain serves -6 (decide.go), older
-// makes -5 for a broker that has none (older.go), and replica is that of NewReplica. Each embeds
-// its Machine, which has the partitions, the stages, the lookups and the response.
+// variant is what differs between the two kinds of machine: plain serves -6 (decide.go), and older
+// makes -5 for a broker that has none (older.go). Each embeds its Machine, which has the partitions,
+// the stages, the lookups and the response.
 type variant interface {
 	// read reads the response to a lookup.
 	read(k kind, response []byte) error

@@ -77,8 +77,6 @@ type wait struct {
 	// Released, the last round with a delay or the first one without.
 	Delays   bool
 	Released instant
-	// Pace is only written by Save. Releases up to 1.3.0 need one sample in it when they take over.
-	Pace struct{ Backlogs []sample }
 }
 
 // segment is what is known of the segment of the first pending record. It begins again with each upload.
@@ -89,7 +87,7 @@ type segment struct {
 	// 0 until then.
 	ClosedBy, Due instant
 	Delay         delay
-	Hold          blocker // The handover of 1.2.0 has this field by its name.
+	Hold          blocker
 	// Attempts are those of the metadata topic, as of the time Read.
 	Attempts attempts
 	Read     instant

@@ -7,7 +7,6 @@ import (
 	"bytes"
 	"encoding/gob"
 	"fmt"
-	"math"
 )
 
 // saved is the history of a partition, as one process passes it to the next. gob matches fields by
@@ -23,24 +22,6 @@ type saved struct {
 	Kept    kept
 	// LeaderPace is set for one of the partitions that share it.
 	LeaderPace *pace
-	// Backlog is only read.
-	Backlog estimates
-}
-
-// estimates is the history of tiergate 1.1 and earlier, as far as it rests on probes.
-type estimates struct {
-	First, End   int64
-	Seen, Proved instant
-	Leader       int32
-}
-
-// bounds sets the highest leader epoch, because any other would make the next round look like an election.
-func (e estimates) bounds() backlog {
-	l := backlog{First: e.First, End: e.End, LogEnd: e.End, Seen: e.Seen, Leader: e.Leader, LeaderEpoch: math.MaxInt32 - 1}
-	if e.Proved != 0 {
-		l.prove(e.Proved)
-	}
-	return l
 }
 
 // Save returns the history of the partitions, for Restore in another process.
@@ -49,10 +30,8 @@ func (m *Monitor) Save() []byte {
 	paces := map[*pace]bool{}
 	for _, p := range m.Partitions() {
 		s := saved{Topic: p.Topic, TopicID: p.topicID, Partition: p.Partition, Stall: p.stall, Bounds: p.backlog, Kept: p.kept}
-		s.Bounds = s.Bounds.inherited()
-		if l, w := &s.Bounds, s.Bounds.Wait; w != nil {
+		if w := s.Bounds.Wait; w != nil {
 			s.Segment = w.segment
-			w.Pace.Backlogs = []sample{{l.LogEnd - l.First, l.Seen}}
 		}
 		if !paces[p.pace] {
 			paces[p.pace] = true
@@ -81,9 +60,6 @@ func (m *Monitor) Restore(state []byte) error {
 	for _, s := range all {
 		if w := s.Bounds.Wait; w != nil {
 			w.segment = s.Segment
-		}
-		if s.Backlog.Seen != 0 {
-			s.Bounds = s.Backlog.bounds()
 		}
 		m.restored = append(m.restored, &Partition{
 			Topic: s.Topic, Partition: s.Partition, topicID: s.TopicID, stall: s.Stall, backlog: s.Bounds, pace: s.LeaderPace, kept: s.Kept,

@@ -63,34 +63,19 @@ func (d *Decoder) Entries(path string, mapping *Node, pathOf func(path, key stri
 func (d *Decoder) block(path string, n *Node, into reflect.Value) {
 	fields := FieldsOf(into.Type())
 	names := Names(fields)
-	read := func(e Entry, key string) {
-		index := fields[slices.Index(names, key)].Index
-		d.literal = into.Type().FieldByIndex(index).Tag.Get("expand") == "no"
-		d.Value(Join(path, key), e.Value, into.FieldByIndex(index).Addr().Interface())
-		d.literal = false
-	}
-	var others []Entry
+	var unknown []Entry
 	for _, e := range d.Entries(path, n, Join) {
-		if slices.Contains(names, e.Key) {
-			read(e, e.Key)
+		if i := slices.Index(names, e.Key); i >= 0 {
+			index := fields[i].Index
+			d.literal = into.Type().FieldByIndex(index).Tag.Get("expand") == "no"
+			d.Value(Join(path, e.Key), e.Value, into.FieldByIndex(index).Addr().Interface())
+			d.literal = false
 		} else if path != "" || !strings.HasPrefix(e.Key, "x-") { // a place for anchors, as in Compose files
-			others = append(others, e)
+			unknown = append(unknown, e)
 		}
 	}
-	for _, e := range others {
-		now := ""
-		if d.schema.Renamed != nil {
-			now = d.schema.Renamed(into.Type(), e.Key)
-		}
-		switch {
-		case now == "":
-			d.unknown(path, e, names)
-		case !d.Missing(Join(path, now)):
-			d.FaultAt(e.At, Join(path, e.Key), "is the old name of %s (line %d): remove one of them", now, d.Places[Join(path, now)].Line)
-		default:
-			d.note(e.At, Join(path, e.Key), fmt.Sprintf("renamed key: write %q instead", now))
-			read(e, now)
-		}
+	for _, e := range unknown {
+		d.unknown(path, e, names)
 	}
 	if d.schema.Check != nil {
 		d.schema.Check(path, into)

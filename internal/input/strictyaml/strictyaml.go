@@ -51,8 +51,6 @@ type Schema struct {
 	Check func(path string, block reflect.Value)
 	// Secret reports whether faults must not quote the value at a path.
 	Secret func(path string) bool
-	// Renamed returns the present name of an earlier key of a block, or "".
-	Renamed func(block reflect.Type, key string) string
 	// Keys returns the paths of all keys, to suggest the place of a key that is in the wrong block.
 	Keys func() []string
 }

@@ -27,7 +27,7 @@ func (g *Gateway) Metrics() prometheus.Gatherer {
 			s := g.Current()
 			families, err := append(s.Metrics(), g.metrics).Gather()
 			if s == g.Current() { // else a reload may have removed the metrics of s meanwhile
-				return withDeprecated(families), err
+				return families, err
 			}
 		}
 	})

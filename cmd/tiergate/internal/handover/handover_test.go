@@ -30,23 +30,10 @@ func TestSuccessorWouldEnd(t *testing.T) {
 	}
 }
 
-// Older versions say in one word whether the process can read all broker lists, or do not say it.
-func TestOlderPredecessors(t *testing.T) {
-	for fields, want := range map[string][2]bool{
-		"": {false, false}, "true": {true, true}, "false": {false, false},
-		"list/a false": {true, false}, "list/ true": {false, true}, "list/true true": {false, false},
-	} {
-		from := Predecessor{clusters: strings.Fields(fields)}
-		if got := [2]bool{from.Cluster("a").Listed, from.Cluster("").Listed}; got != want {
-			t.Errorf("%q: %v, want %v", fields, got, want)
-		}
-	}
-}
-
 // The format is that of released versions, which take over from this one and hand over to it.
 func TestEncode(t *testing.T) {
 	all := []Cluster{{"a", true, false}, {"", true, true}, {"c", false, true}}
-	for n, want := range []string{"true", "list/a true", "list/a list/ uploads/ true", "list/a list/ uploads/ uploads/c false"} {
+	for n, want := range []string{"", "list/a ", "list/a list/ uploads/ ", "list/a list/ uploads/ uploads/c "} {
 		got := encode(all[:n])
 		if got != want {
 			t.Errorf("got %q, want %q", got, want)

@@ -25,7 +25,6 @@ import (
 	"net"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 )
@@ -36,10 +35,7 @@ const (
 	// First come the number of sockets, including the admin port, and admin.address. With NodePorts, a portField for
 	// each node follows. For each cluster whose broker list the old process can read, there is listPrefix with the
 	// cluster's name. For each cluster whose __remote_log_metadata it has read, there is uploadsPrefix with the name.
-	// Then comes true if it can read the broker lists of all its clusters, or else false. If there is a State,
-	// statePrefix with a descriptor comes last.
-	//
-	// Older versions know no cluster names, and ignore the fields that they do not know.
+	// If there is a State, statePrefix with a descriptor comes last. A process ignores fields that it does not know.
 	env           = "TIERGATE_HANDOVER"
 	listPrefix    = "list/"
 	uploadsPrefix = "uploads/"
@@ -60,9 +56,8 @@ type Cluster struct {
 
 // encode returns the fields of env about clusters.
 func encode(clusters []Cluster) string {
-	fields, all := "", true
+	fields := ""
 	for _, c := range clusters {
-		all = all && c.Listed
 		if c.Listed {
 			fields += listPrefix + c.Name + " "
 		}
@@ -70,7 +65,7 @@ func encode(clusters []Cluster) string {
 			fields += uploadsPrefix + c.Name + " "
 		}
 	}
-	return fields + strconv.FormatBool(all)
+	return fields
 }
 
 // Predecessor is the process that this one takes over from. The zero value is none.
@@ -127,10 +122,9 @@ func (p *Predecessor) Sockets() []net.Listener {
 	return append([]net.Listener{p.admin}, p.Listeners...)
 }
 
-// Cluster returns what the predecessor knows about a cluster. A predecessor of an older version says only whether it
-// can read all broker lists, or says nothing.
+// Cluster returns what the predecessor knows about a cluster.
 func (p *Predecessor) Cluster(name string) Cluster {
-	listed := slices.Contains(p.clusters, listPrefix+name) || slices.Equal(p.clusters, []string{"true"})
+	listed := slices.Contains(p.clusters, listPrefix+name)
 	return Cluster{Name: name, Listed: listed, UploadsKnown: slices.Contains(p.clusters, uploadsPrefix+name)}
 }
 

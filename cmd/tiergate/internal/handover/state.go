@@ -34,8 +34,7 @@ func sendState(state State) (*os.File, error) {
 	return read, nil
 }
 
-// ReadState returns the state of the predecessor, and can do so only once. A predecessor of an older version sends no
-// state.
+// ReadState returns the state of the predecessor, and can do so only once.
 func (p *Predecessor) ReadState() (state State, err error) {
 	for i, field := range p.clusters {
 		number, found := strings.CutPrefix(field, statePrefix)

@@ -1,7 +1,7 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-package loadtest
+package main
 
 import (
 	"bytes"
@@ -25,7 +25,10 @@ import (
 
 func TestMain(m *testing.M) {
 	raw.Main()
-	testscript.Main(m, map[string]func(){"tiergate-loadtest": func() { Main("v1.2.3") }})
+	testscript.Main(m, map[string]func(){"tiergate-loadtest": func() {
+		version = "v1.2.3"
+		main()
+	}})
 }
 
 // The scripts of testdata/script. $TIERGATE is the tiergate binary, $P_0 and the next port are

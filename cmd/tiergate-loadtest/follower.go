@@ -1,11 +1,10 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-package loadtest
+package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -22,12 +21,11 @@ const maxSegments = 36
 
 // FollowerCmd is `tiergate-loadtest follower`.
 type FollowerCmd struct {
-	Kafka            []string `help:"Kafka versions. Each gets its own brokers. Default: one version without -6, and one that supports it." placeholder:"VERSION"`
-	Only             string   `help:"What to measure. table: every case, on small topics. headline: 50 partitions with 2 GiB. cost: acks=all with and without tiergate. all: these three. rebuild: tiergate prepare and rebuild, compared with Kafka alone; it needs root." enum:"all,table,headline,cost,rebuild" default:"all"`
-	Segments         int      `help:"With --only rebuild, the uploaded segments of 4 MiB in each of the 60 partitions." default:"24" placeholder:"N"`
-	BinaryFlag       `embed:""`
-	Out              string `help:"Directory for report.json, report.html and report.md; the first two have every decision." default:"bin/follower" placeholder:"DIR"`
-	OldFollowerFlags `embed:""`
+	Kafka      []string `help:"Kafka versions. Each gets its own brokers. Default: one version without -6, and one that supports it." placeholder:"VERSION"`
+	Only       string   `help:"What to measure. table: every case, on small topics. headline: 50 partitions with 2 GiB. cost: acks=all with and without tiergate. all: these three. rebuild: tiergate prepare and rebuild, compared with Kafka alone; it needs root." enum:"all,table,headline,cost,rebuild" default:"all"`
+	Segments   int      `help:"With --only rebuild, the uploaded segments of 4 MiB in each of the 60 partitions." default:"24" placeholder:"N"`
+	BinaryFlag `embed:""`
+	Out        string `help:"Directory for report.json, report.html and report.md; the first two have every decision." default:"bin/follower" placeholder:"DIR"`
 }
 
 // Help returns the text for --help.
@@ -64,9 +62,6 @@ func (c *FollowerCmd) Validate() error {
 
 // Run measures the followers and writes the tables.
 func (c *FollowerCmd) Run(stop program.Stop, env *Env) error {
-	if note := c.note(); note != "" {
-		fmt.Fprintln(env.Err, "note:", note)
-	}
 	if len(c.Kafka) == 0 && c.Only == "rebuild" {
 		c.Kafka = []string{kafka.Kafka44}
 	} else if len(c.Kafka) == 0 {
@@ -88,7 +83,7 @@ func (c *FollowerCmd) Run(stop program.Stop, env *Env) error {
 		return err
 	}
 	began := time.Now()
-	results, runErr := c.measure(stop.Soon, began, binary, slog.New(slog.NewTextHandler(env.Err, nil)))
+	results, runErr := c.measure(stop.Soon, binary, slog.New(slog.NewTextHandler(env.Err, nil)))
 	var faults []string
 	if runErr != nil {
 		faults = []string{runErr.Error()}
@@ -101,7 +96,7 @@ func (c *FollowerCmd) Run(stop program.Stop, env *Env) error {
 }
 
 // measure returns the tables that --only selects; after an error, those that it has so far.
-func (c *FollowerCmd) measure(ctx context.Context, began time.Time, binary string, log *slog.Logger) ([]report.Table, error) {
+func (c *FollowerCmd) measure(ctx context.Context, binary string, log *slog.Logger) ([]report.Table, error) {
 	if c.Only == "rebuild" {
 		return c.measureRebuild(ctx, binary, log)
 	}
@@ -116,7 +111,6 @@ func (c *FollowerCmd) measure(ctx context.Context, began time.Time, binary strin
 	var results []report.Table
 	if len(options.Cases) > 0 {
 		rows, err := follower.Run(ctx, options)
-		err = errors.Join(err, c.writeJSON(began, rows))
 		results = follower.Tables(rows)
 		if err != nil {
 			return results, err

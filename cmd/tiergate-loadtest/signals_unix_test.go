@@ -3,7 +3,7 @@
 
 //go:build unix
 
-package loadtest
+package main
 
 import (
 	"bufio"
