@@ -27,7 +27,7 @@ linters:
     - unused
   settings:
     # Imports run one way: product <- rigs <- test support <- suites. Inside the rigs, they run
-    # launchers <- internal/lab <- the load test's commands. A package's own tests may use rigs and test support.
+    # launchers <- loadtest/rig <- the load test's commands. A package's own tests may use rigs and test support.
     depguard:
       rules:
         # Every package that is not excluded here belongs to the product.
@@ -39,7 +39,7 @@ linters:
             - "!${config-path}/internal/{lab,testkit,e2e,repocheck}/**"
           deny:
             - pkg: tiergate/loadtest
-            - pkg: tiergate/internal/lab/
+            - pkg: tiergate/loadtest/rig/
         # Only tests use the test support.
         test-support:
           list-mode: lax
@@ -47,38 +47,38 @@ linters:
             - "!$test"
             - "!${config-path}/internal/{testkit,e2e,repocheck}/**"
           deny:
-            - pkg: tiergate/internal/testkit
+            - pkg: tiergate/test/kit
         # Nothing builds on a suite.
         suites:
           list-mode: lax
           files:
             - "$all"
-            - "!${config-path}/internal/e2e/**"
+            - "!${config-path}/test/e2e/**"
           deny:
-            - pkg: tiergate/internal/e2e
-            - pkg: tiergate/internal/repocheck
+            - pkg: tiergate/test/e2e
+            - pkg: tiergate/test/repo
         # authority and deletion import nothing else of the lab, so the launchers may use them.
         launchers:
           list-mode: lax
           files:
             - "!$test"
             - "${config-path}/loadtest/{kafka,gate,raw,machine,report}/**"
-            - "${config-path}/internal/lab/{authority,deletion}/**"
-          allow: [tiergate/internal/lab/authority, tiergate/internal/lab/deletion]
+            - "${config-path}/loadtest/rig/{authority,deletion}/**"
+          allow: [tiergate/loadtest/rig/authority, tiergate/loadtest/rig/deletion]
           deny:
-            - pkg: tiergate/internal/lab/
+            - pkg: tiergate/loadtest/rig/
         # The launchers and the lab do not know the load test's commands.
         lab:
           list-mode: lax
           files:
             - "!$test"
             - "${config-path}/loadtest/{kafka,gate,raw,machine,report}/**"
-            - "${config-path}/internal/lab/**"
+            - "${config-path}/loadtest/rig/**"
           allow:
-            - tiergate/loadtest/kafka
-            - tiergate/loadtest/gate
-            - tiergate/loadtest/raw
-            - tiergate/loadtest/machine
+            - tiergate/loadtest/rig/kafka
+            - tiergate/loadtest/rig/gate
+            - tiergate/loadtest/rig/raw
+            - tiergate/loadtest/rig/machine
             - tiergate/loadtest/report
           deny:
             - pkg: tiergate/loadtest/
@@ -88,8 +88,8 @@ linters:
           list-mode: lax
           files:
             - "!$test"
-            - "${config-path}/{codec,rewrite,cache/tiered,internal/remoterecord,internal/upload,cmd/tiergate/internal/broker/recovery}/**"
-          allow: [tiergate/codec, tiergate/rewrite/pendingupload, tiergate/internal/remoterecord, github.com/twmb/franz-go/pkg/kmsg]
+            - "${config-path}/{codec,rewrite,cache/tiered,cache/remoterecord,upstream/monitor/upload,cmd/tiergate/broker/recovery}/**"
+          allow: [tiergate/codec, tiergate/rewrite/pendingupload, tiergate/cache/remoterecord, github.com/twmb/franz-go/pkg/kmsg]
           deny:
             - pkg: context
             - pkg: log
@@ -121,9 +121,9 @@ linters:
           files:
             - "!$test"
             - "${config-path}/cmd/tiergate/internal/**"
-            - "!${config-path}/cmd/tiergate/internal/broker/**"
+            - "!${config-path}/cmd/tiergate/broker/**"
           deny:
-            - pkg: tiergate/cmd/tiergate/internal/broker/
+            - pkg: tiergate/cmd/tiergate/broker/
         # The event loops know nothing of Kafka.
         reactor:
           list-mode: lax

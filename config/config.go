@@ -19,8 +19,8 @@ import (
 
 	"tiergate/codec"
 	"tiergate/internal/limits"
-	"tiergate/internal/overdue"
 	"tiergate/rewrite"
+	"tiergate/upstream/monitor/overdue"
 )
 
 // Config is a whole configuration. Parse and Load check it, and nothing changes it

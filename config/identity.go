@@ -12,8 +12,8 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"tiergate/internal/identity"
 	"tiergate/internal/input/strictyaml"
+	"tiergate/proxy/identity"
 )
 
 // ClientIdentity says which subjects of client certificates reach the brokers, and with which

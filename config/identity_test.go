@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"tiergate/internal/lab/authority"
+	"tiergate/loadtest/rig/authority"
 )
 
 // identityFiles are certificateFiles, with an issuer and its key in issuer.pem.

@@ -17,7 +17,7 @@ import (
 	"syscall"
 	"testing"
 
-	"tiergate/internal/lab/authority"
+	"tiergate/loadtest/rig/authority"
 )
 
 // files writes files into a new folder and returns it.

@@ -12,7 +12,7 @@ import (
 
 	"tiergate/codec"
 	"tiergate/internal/input/strictyaml"
-	"tiergate/internal/overdue"
+	"tiergate/upstream/monitor/overdue"
 )
 
 // validate checks rules that concern several values. It skips values that are reported

@@ -32,8 +32,8 @@ GOTEST = $(call gotest,standard-quiet)
 
 # .ci/run sets UNPRIVILEGED, so that root compiles the Go-only tests and another user runs them.
 AS_USER = $(if $(UNPRIVILEGED),-exec "'$(CURDIR)/.ci/unprivileged'")
-# Of internal/e2e, only the package releases needs nothing but Go. `make lint` runs internal/repocheck.
-UNIT = $(GO) list ./... | awk '!/\/internal\/(e2e|repocheck)/ || /\/e2e\/releases/'
+# Of test/e2e, only the package releases needs nothing but Go. `make lint` runs test/repo.
+UNIT = $(GO) list ./... | awk '!/\/test\/(e2e|repo)/ || /\/e2e\/releases/'
 # Most of these tests wait, so more packages run at a time than a small machine has cores.
 UNIT_JOBS ?= 4
 # Packages start in the order in which they are first named.
@@ -41,47 +41,47 @@ LONGEST := ./cmd/tiergate ./proxy ./upstream
 GO_ONLY = $(GOTEST) $(AS_USER) -timeout 20m -p $(UNIT_JOBS)
 
 test-shapes: test-tools ## every event of a simulated cluster in every shape of network; fails on an overloaded machine
-	@$(call tier,ci) $(GOTEST) $(AS_USER) -timeout 20m ./internal/e2e/shapes
+	@$(call tier,ci) $(GOTEST) $(AS_USER) -timeout 20m ./test/e2e/shapes
 
 # These tests check more as root, or without the race detector.
-ROOT_PACKAGES := ./cmd/tiergate ./cmd/tiergate/internal/broker/logdir
+ROOT_PACKAGES := ./cmd/tiergate ./cmd/tiergate/broker/logdir
 ROOT_TESTS = grep -lE 'hasCgo|Geteuid' $(ROOT_PACKAGES:=/*_test.go) | xargs sed -n 's/^func \(Test[A-Za-z0-9]*\).*/^\1$$/p' | paste -sd '|' -
 
 # The redirect's suite makes its own network namespace, which the user of `make race` may not do.
 test-root: test-tools ## the Go-only tests that need root, iproute2 and nftables
 	@$(call tier,ci) $(GOTEST) -run "$$($(ROOT_TESTS))" $(ROOT_PACKAGES)
-	@$(call tier,ci) CGO_ENABLED=1 $(GOTEST) -race ./internal/e2e/redirect
+	@$(call tier,ci) CGO_ENABLED=1 $(GOTEST) -race ./test/e2e/redirect
 
-# Cores have no goroutine (internal/repocheck sees to it), nor have the configuration, the log
+# Cores have no goroutine (test/repo sees to it), nor have the configuration, the log
 # model and the report: the race detector has nothing to find there. The load tests measure, and
 # are too slow under it.
-RACE = $$($(GO) list ./... | grep -e ^tiergate/proxy -e ^tiergate/upstream -e ^tiergate/cache$$ -e ^tiergate/cmd/ -e /internal/identity -e /internal/redirect -e /internal/replica$$ -e /internal/survey -e /internal/lockout -e /internal/lab/sim -e /loadtest/fault | grep -v /broker/recovery)
+RACE = $$($(GO) list ./proxy/... ./upstream/... ./cache ./cmd/... ./loadtest/rig/sim ./loadtest/rig/fault | grep -v /broker/recovery)
 
 race: test-tools ## the Go-only tests of what has goroutines, under the race detector
 	@$(call tier,ci) CGO_ENABLED=1 $(GOTEST) $(AS_USER) -race -timeout 20m -p 3 $(LONGEST) $(RACE)
 
-QUICK_SUITES = $(sort $(patsubst %/,%,$(dir $(shell grep -rlF 'stand.Tier(t, stand.Quick)' ./internal/e2e))))
+QUICK_SUITES = $(sort $(patsubst %/,%,$(dir $(shell grep -rlF 'stand.Tier(t, stand.Quick)' ./test/e2e))))
 
 real-main: test-tools ## the quick tier with real brokers: -6 beside a native broker, and one prepared broker
 	@TEST_TIER=quick $(call gotest,testname) -timeout 30m -p 2 $(QUICK_SUITES)
 
-# internal/e2e runs two clusters at a time by itself, and its package load needs all cores.
+# test/e2e runs two clusters at a time by itself, and its package load needs all cores.
 real-serial: build test-tools
-	@$(call tier,ci) $(GOTEST) -timeout 3h -p 1 ./internal/e2e ./internal/e2e/load
+	@$(call tier,ci) $(GOTEST) -timeout 3h -p 1 ./test/e2e ./test/e2e/load
 
 # The tests of every other package mostly wait for brokers. The longest starts first, so that it does not run alone at the end.
 REAL_JOBS ?= 2
 real-paired: build test-tools
-	@$(call tier,ci) $(GOTEST) -timeout 3h -p $(REAL_JOBS) ./internal/e2e/replicas $$($(GO) list ./internal/e2e/... | grep -Ev '/e2e(/(load|matrix|releases|shapes))?$$' | sort -r)
+	@$(call tier,ci) $(GOTEST) -timeout 3h -p $(REAL_JOBS) ./test/e2e/replicas $$($(GO) list ./test/e2e/... | grep -Ev '/e2e(/(load|matrix|releases|shapes))?$$' | sort -r)
 
 clients: build test-tools ## every client with one broker version; needs Node.js and Rust
-	@$(call tier,ci) $(GOTEST) -timeout 2h ./internal/e2e/matrix
+	@$(call tier,ci) $(GOTEST) -timeout 2h ./test/e2e/matrix
 
 lint-go:
 	nice -n 10 $(GO) run $(GOLANGCI) run --build-tags previous
 
 lint-repository: test-tools
-	@$(GOTEST) ./internal/repocheck
+	@$(GOTEST) ./test/repo
 
 lint-scripts: .cache/lint/installed
 	@.ci/lint-scripts .cache/lint/bin
@@ -100,7 +100,7 @@ previous: ## tiergate upgrade from the last release, and the admin port; needs t
 
 # CI makes this target in the background, so that its last steps find their builds in the caches. Those report any error.
 precompile:
-	-CGO_ENABLED=1 $(GO) list -pgo=off -race -test -export $(RACE) ./internal/e2e/redirect >/dev/null
+	-CGO_ENABLED=1 $(GO) list -pgo=off -race -test -export $(RACE) ./test/e2e/redirect >/dev/null
 	-cd deploy/monitoring && $(GO) test -tags soak -run '^$$' ./...
 	-.ci/previous build
 
@@ -129,7 +129,7 @@ POD_TIERS = $(if $(filter release night,$(TEST_TIER)),ci|release,ci)
 POD_TESTS ?= $(basename $(notdir $(shell grep -lE '^TIER = "($(POD_TIERS))"' deploy/test/pods/test_*.py)))
 
 node-images: .cache/deploy/installed image-root
-	$(GO) build -pgo=off -o bin/test/ ./internal/testkit/podclient
+	$(GO) build -pgo=off -o bin/test/ ./test/kit/podclient
 
 podtest: node-images ## the chart in real pods, in which a broker's volume is replaced; needs root
 	@failed=; for module in $(or $(POD_TESTS),$(error no module has this tier)); do \

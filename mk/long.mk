@@ -3,9 +3,9 @@
 
 ##@ Long tests
 
-# $(call suites,TIER,NAMES,FLAGS) runs packages of internal/e2e, one at a time. The name e2e stands for that package itself.
+# $(call suites,TIER,NAMES,FLAGS) runs packages of test/e2e, one at a time. The name e2e stands for that package itself.
 suites = @$(call tier,$1) TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(call gotest,standard-verbose) -timeout 5h -p 1 \
-	$(patsubst %/e2e/e2e,%/e2e,$(2:%=./internal/e2e/%)) $(if $(RUN),-run '$(value RUN)') $3
+	$(patsubst %/e2e/e2e,%/e2e,$(2:%=./test/e2e/%)) $(if $(RUN),-run '$(value RUN)') $3
 BUILT := build test-tools
 
 suite-%: $(BUILT) ## the release tier of one suite, such as suite-prepare; RUN selects tests, and ARGS has their flags
@@ -25,8 +25,8 @@ PROPERTIES = $(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' 
 seeds: test-tools ## the property tests, the comparison with a native broker, and random faults, with fresh seeds
 	@TEST_TIER=night RAPID_SEED=0 RAPID_CHECKS=5000 $(GOTEST) -timeout 1h $$($(PROPERTIES))
 	$(GO) test -pgo=off -count 1 -run '^TestRandom(Histories|Leaders)$$' ./upstream/monitor -timeout 1h -args -seeds 2500 -leaders 2500
-	@TEST_TIER=night $(GOTEST) -timeout 30m -run '^TestKafka43Long$$/differential' ./internal/e2e -args -seed 0
-	@TEST_TIER=night $(GOTEST) -timeout 3h -run '^Test(HistoriesWith|SequencesOf)Faults$$' ./internal/e2e/replicas -args -seed 0
+	@TEST_TIER=night $(GOTEST) -timeout 30m -run '^TestKafka43Long$$/differential' ./test/e2e -args -seed 0
+	@TEST_TIER=night $(GOTEST) -timeout 3h -run '^Test(HistoriesWith|SequencesOf)Faults$$' ./test/e2e/replicas -args -seed 0
 
 # Extra rounds would stop as soon as tiergate passes, so the number is fixed. If a client picks the slow broker half
 # of the time, the direct one avoids that broker in all 8 rounds in one run of 256.
@@ -89,7 +89,7 @@ storm: build ## -6 of 1,000 partitions from 64 clients, beside native brokers; w
 
 tuning: build ## what each part of the scheduler tuning saves, beside a build without it
 	for part in follow_need slow_sysmon yield; do \
-	  $(GO) build -pgo=$(PGO) -ldflags '$(LDFLAGS) -X tiergate/cmd/tiergate/internal/host.without='$$part -o bin/without-$$part ./cmd/tiergate || exit 1; \
+	  $(GO) build -pgo=$(PGO) -ldflags '$(LDFLAGS) -X tiergate/cmd/tiergate/server/host.without='$$part -o bin/without-$$part ./cmd/tiergate || exit 1; \
 	done
 	bin/tiergate-loadtest run loadtest/tuning.yaml --out bin/tuning
 
@@ -108,7 +108,7 @@ replica-cost: $(BUILT) ## acks=all with tiergate and HAProxy between two brokers
 	$(call suites,release,replicas,-run TestCostOfTheWay -args -cost 9 -baseline '$(BASELINE)')
 
 monitor-cost: build ## what a broker with 1,000 partitions and its producer feel of the monitor; fails above its bounds; 12 minutes
-	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -timeout 1h -run '^$$' -v -bench MonitorCost -benchtime 3x ./internal/e2e/scale
+	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -timeout 1h -run '^$$' -v -bench MonitorCost -benchtime 3x ./test/e2e/scale
 
 connection-cost: build ## CPU time of a new connection and of a TLS handshake; 2 minutes; BASELINE may name another tiergate binary
-	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -run '^$$' -bench . -benchtime 11x ./internal/e2e/connections -args -baseline '$(BASELINE)'
+	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -run '^$$' -bench . -benchtime 11x ./test/e2e/connections -args -baseline '$(BASELINE)'

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"tiergate/codec"
-	"tiergate/internal/identity"
 	"tiergate/internal/tcp"
+	"tiergate/proxy/identity"
 	"tiergate/proxy/reactor"
 )
 

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"tiergate/internal/dialed"
 	"tiergate/rewrite"
+	"tiergate/upstream/dialed"
 )
 
 // forwarders are the ways in which a forwarder without a broker ends a connection.

@@ -7,8 +7,8 @@ import (
 	"errors"
 	"fmt"
 
-	"tiergate/internal/replica"
 	"tiergate/proxy/reactor"
+	"tiergate/proxy/replica"
 	"tiergate/rewrite"
 )
 

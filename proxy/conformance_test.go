@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/testkit/addresses"
 	"tiergate/rewrite"
+	"tiergate/test/kit/addresses"
 )
 
 // fill gives every field of a structure of kmsg a value, and every tag section a tag that

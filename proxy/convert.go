@@ -7,8 +7,8 @@ import (
 	"fmt"
 
 	"tiergate/codec"
-	"tiergate/internal/listoffsets"
 	"tiergate/rewrite"
+	"tiergate/rewrite/listoffsets"
 	"tiergate/rewrite/pendingupload"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/internal/lab/tierlog"
 	"tiergate/internal/limits"
+	"tiergate/loadtest/rig/tierlog"
 	"tiergate/rewrite"
 )
 

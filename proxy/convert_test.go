@@ -13,9 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/lab/tierlog"
-	"tiergate/internal/testkit/stand"
+	"tiergate/loadtest/rig/tierlog"
 	"tiergate/rewrite"
+	"tiergate/test/kit/stand"
 )
 
 // converting switches Rules.AnyListOffsetsVersion on.

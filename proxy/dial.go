@@ -11,10 +11,10 @@ import (
 	"net"
 	"time"
 
-	"tiergate/internal/dialed"
-	"tiergate/internal/identity"
 	"tiergate/internal/tcp"
+	"tiergate/proxy/identity"
 	"tiergate/proxy/reactor"
+	"tiergate/upstream/dialed"
 )
 
 // Dial opens the broker side of a session. It is called concurrently, off the loops, and may block

@@ -8,7 +8,7 @@ import (
 	"context"
 
 	"tiergate/codec"
-	"tiergate/internal/replica"
+	"tiergate/proxy/replica"
 	"tiergate/rewrite/pendingupload"
 )
 

@@ -15,8 +15,8 @@ import (
 	"sync"
 	"time"
 
-	"tiergate/internal/identity"
 	"tiergate/internal/tcp"
+	"tiergate/proxy/identity"
 	"tiergate/rewrite"
 )
 

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"tiergate/codec"
-	"tiergate/internal/dialed"
 	"tiergate/internal/tcp"
 	"tiergate/proxy/reactor"
+	"tiergate/upstream/dialed"
 )
 
 // A frozen broker still accepts connections, and so does a forwarder whose broker is down. A client that knows

@@ -10,9 +10,9 @@ import (
 	"os/exec"
 	"testing"
 
-	"tiergate/internal/testkit/stand"
 	"tiergate/proxy/reactor"
 	"tiergate/rewrite"
+	"tiergate/test/kit/stand"
 )
 
 // Large frames keep their bytes. Only under gVisor does the proxy do without pipes for them.

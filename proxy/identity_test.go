@@ -17,8 +17,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"tiergate/codec"
-	"tiergate/internal/identity"
-	"tiergate/internal/lab/authority"
+	"tiergate/loadtest/rig/authority"
+	"tiergate/proxy/identity"
 	"tiergate/rewrite"
 )
 

@@ -22,9 +22,9 @@ import (
 	"testing"
 	"time"
 
-	"tiergate/internal/testkit/stand"
 	"tiergate/proxy/reactor"
 	"tiergate/rewrite"
+	"tiergate/test/kit/stand"
 )
 
 // updater makes TLS 1.3 records that crypto/tls has no call for: key updates that want an

@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"tiergate/codec"
-	"tiergate/internal/lab/tierlog"
+	"tiergate/loadtest/rig/tierlog"
 	"tiergate/proxy/reactor"
 	"tiergate/rewrite"
 )

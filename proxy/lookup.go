@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"tiergate/codec"
-	"tiergate/internal/listoffsets"
 	"tiergate/rewrite"
+	"tiergate/rewrite/listoffsets"
 	"tiergate/rewrite/pendingupload"
 )
 

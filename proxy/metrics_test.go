@@ -10,7 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"tiergate/internal/lab/tierlog"
+	"tiergate/loadtest/rig/tierlog"
 	"tiergate/rewrite"
 )
 

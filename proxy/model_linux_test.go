@@ -24,7 +24,7 @@ import (
 	"pgregory.net/rapid"
 
 	"tiergate/codec"
-	"tiergate/internal/lab/tierlog"
+	"tiergate/loadtest/rig/tierlog"
 	"tiergate/rewrite"
 	"tiergate/rewrite/pendingupload"
 )

@@ -7,7 +7,7 @@ import (
 	"bytes"
 	"context"
 
-	"tiergate/internal/replica"
+	"tiergate/proxy/replica"
 )
 
 // verifyNode stalls the requests while the broker is asked who it is. It is called only in front of a request that

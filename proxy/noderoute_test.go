@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"tiergate/codec"
-	"tiergate/internal/dialed"
 	"tiergate/rewrite"
 	"tiergate/upstream"
+	"tiergate/upstream/dialed"
 )
 
 // An outdated map has led the session for node 0 to node 1. tiergate has no login of its own.

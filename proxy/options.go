@@ -17,9 +17,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"tiergate/codec"
-	"tiergate/internal/identity"
 	"tiergate/internal/limits"
-	"tiergate/internal/replica"
+	"tiergate/proxy/identity"
+	"tiergate/proxy/replica"
 	"tiergate/rewrite"
 	"tiergate/rewrite/pendingupload"
 )

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"tiergate/internal/identity"
+	"tiergate/proxy/identity"
 )
 
 // These errors say why a connection without a session was closed, or was not taken in.

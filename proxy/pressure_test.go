@@ -25,7 +25,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"tiergate/codec"
-	"tiergate/internal/lab/tierlog"
+	"tiergate/loadtest/rig/tierlog"
 	"tiergate/proxy/reactor"
 	"tiergate/rewrite"
 )

@@ -5,7 +5,7 @@
 
 package proxy
 
-import "tiergate/internal/testkit/stand"
+import "tiergate/test/kit/stand"
 
 // shrink divides what the large tests move: the race detector makes them slower.
 const shrink = 8

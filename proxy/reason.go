@@ -7,8 +7,8 @@ import (
 	"errors"
 
 	"tiergate/codec"
-	"tiergate/internal/replica"
 	"tiergate/proxy/reactor"
+	"tiergate/proxy/replica"
 	"tiergate/rewrite"
 )
 

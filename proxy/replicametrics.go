@@ -12,7 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/time/rate"
 
-	"tiergate/internal/replica"
+	"tiergate/proxy/replica"
 )
 
 // The burst lets the log show all partitions of a large broker at once. A rate limit is still needed, because any

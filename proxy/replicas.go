@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"tiergate/codec"
-	"tiergate/internal/replica"
+	"tiergate/proxy/replica"
 	"tiergate/rewrite"
 )
 

@@ -18,8 +18,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/lab/tierlog"
-	"tiergate/internal/replica"
+	"tiergate/loadtest/rig/tierlog"
+	"tiergate/proxy/replica"
 	"tiergate/rewrite"
 )
 

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"tiergate/codec"
-	"tiergate/internal/dialed"
-	"tiergate/internal/identity"
+	"tiergate/proxy/identity"
 	"tiergate/proxy/reactor"
 	"tiergate/rewrite"
+	"tiergate/upstream/dialed"
 )
 
 // state is where a session is in its life.

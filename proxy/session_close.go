@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"tiergate/internal/identity"
+	"tiergate/proxy/identity"
 	"tiergate/proxy/reactor"
 )
 

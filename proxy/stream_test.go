@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/testkit/stand"
 	"tiergate/rewrite"
+	"tiergate/test/kit/stand"
 )
 
 // largeFetch is a Fetch response of about 8 MiB: partitions with records, small and large,

@@ -19,8 +19,8 @@ import (
 	"time"
 
 	"tiergate/codec"
-	"tiergate/internal/identity"
 	"tiergate/internal/input/tlsgroup"
+	"tiergate/proxy/identity"
 )
 
 // Peer is the other end of a connection: a client or a broker.

@@ -12,12 +12,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/lab/tierlog"
+	"tiergate/loadtest/rig/tierlog"
 	"tiergate/rewrite"
 )
 
 // Each test here is the harmless situation that looks most like the fault behind a timeout or a limit.
-// internal/lab/clientrecovery/doc.go lists all of them.
+// loadtest/clientrecovery/doc.go lists all of them.
 
 // twin is one session with simulated sockets and a simulated clock.
 type twin struct {

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/testkit/addresses"
+	"tiergate/test/kit/addresses"
 )
 
 // filler fills the structures of kmsg with random values: every field, every nested

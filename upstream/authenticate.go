@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/codec"
-	"tiergate/internal/lockout"
+	"tiergate/upstream/login/lockout"
 )
 
 // logins has the guard that keeps tiergate's own clients of a cluster from repeating a refused secret.

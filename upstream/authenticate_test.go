@@ -21,8 +21,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/internal/lockout"
 	"tiergate/upstream/login"
+	"tiergate/upstream/login/lockout"
 )
 
 // refuseLogins makes simulated brokers respond as SaslAuthenticate does to a wrong secret, and counts those responses.

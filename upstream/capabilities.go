@@ -19,8 +19,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"tiergate/codec"
-	"tiergate/internal/lookup"
 	"tiergate/upstream/login"
+	"tiergate/upstream/lookup"
 )
 
 // brokersAtOnce limits how many brokers are queried for their capabilities at the same time.

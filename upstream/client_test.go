@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"tiergate/codec"
-	"tiergate/internal/lab/tierlog"
-	"tiergate/internal/testkit/stand"
+	"tiergate/loadtest/rig/tierlog"
+	"tiergate/test/kit/stand"
 )
 
 // balancer is a bootstrap server that leads to a broker of the test's choice.

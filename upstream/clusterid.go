@@ -16,8 +16,8 @@ import (
 
 	"tiergate/cache"
 	"tiergate/codec"
-	"tiergate/internal/lockout"
-	"tiergate/internal/lookup"
+	"tiergate/upstream/login/lockout"
+	"tiergate/upstream/lookup"
 )
 
 // goneAfter is how long sessions must reach only another cluster before ours counts as stopped, if the service client

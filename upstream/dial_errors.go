@@ -11,8 +11,8 @@ import (
 	"strings"
 	"sync"
 
-	"tiergate/internal/dialed"
 	"tiergate/internal/tcp"
+	"tiergate/upstream/dialed"
 )
 
 // Own reports whether this process itself listens on an address. Such an address is never dialed: the connection

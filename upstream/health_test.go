@@ -11,8 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"tiergate/internal/dialed"
 	"tiergate/internal/tcp"
+	"tiergate/upstream/dialed"
 )
 
 // In a burst, no dial waits for longer than a single one would for a server that drops packets. The clock is synctest's.

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/dialed"
+	"tiergate/upstream/dialed"
 )
 
 // verdict is a broker's own word on whether it is a certain node.

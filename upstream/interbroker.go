@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/lookup"
 	"tiergate/upstream/login"
+	"tiergate/upstream/lookup"
 )
 
 // InterBroker is how the other brokers reach one broker.

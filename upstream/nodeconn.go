@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"tiergate/codec"
-	"tiergate/internal/dialed"
+	"tiergate/upstream/dialed"
 )
 
 // If a broker's list decides nothing, the session asks again after a quarter of its age, within these bounds. Wrong

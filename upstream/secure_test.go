@@ -22,7 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/lab/authority"
+	"tiergate/loadtest/rig/authority"
 	"tiergate/upstream/login"
 )
 

@@ -18,9 +18,9 @@ import (
 
 	"tiergate/cache"
 	"tiergate/codec"
-	"tiergate/internal/lockout"
-	"tiergate/internal/lookup"
 	"tiergate/upstream/login"
+	"tiergate/upstream/login/lockout"
+	"tiergate/upstream/lookup"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 	"slices"
 	"time"
 
-	"tiergate/internal/dialed"
 	"tiergate/internal/tcp"
+	"tiergate/upstream/dialed"
 )
 
 // maxAlternatives is how many other brokers are probed for a session whose broker is silent.

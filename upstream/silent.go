@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/firstbyte"
-	"tiergate/internal/lookup"
+	"tiergate/upstream/firstbyte"
+	"tiergate/upstream/lookup"
 )
 
 // silentAfter is how long a broker may send nothing before a failure counts as silence. It is below the default

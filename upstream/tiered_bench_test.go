@@ -15,7 +15,7 @@ import (
 
 	"tiergate/cache/tiered"
 	"tiergate/codec"
-	"tiergate/internal/lab/tierlog"
+	"tiergate/loadtest/rig/tierlog"
 )
 
 // BenchmarkReadMetadataTopic reads 500,000 records, those of 250,000 segments of 2,500

@@ -25,7 +25,7 @@ import (
 
 	"tiergate/cache/tiered"
 	"tiergate/codec"
-	"tiergate/internal/lab/tierlog"
+	"tiergate/loadtest/rig/tierlog"
 )
 
 const metadataPartitions = 3

@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/lookup"
-	"tiergate/internal/remotemetadata"
+	"tiergate/upstream/lookup"
+	"tiergate/upstream/remotemetadata"
 )
 
 // UnreadableError is a reason for which __remote_log_metadata cannot be read until an operator acts. Its text names the

@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/lookup"
+	"tiergate/upstream/lookup"
 )
 
 var errNoMetadataTopic = errors.New("there is no topic " + codec.RemoteLogMetadata)

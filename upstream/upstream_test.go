@@ -21,7 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/goleak"
 
-	"tiergate/internal/testkit/fixture"
+	"tiergate/test/kit/fixture"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

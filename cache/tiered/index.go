@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"slices"
 
-	"tiergate/internal/remoterecord"
+	"tiergate/cache/remoterecord"
 )
 
 // Limits bound the memory of an Index. Zero values mean the defaults.

@@ -11,7 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"tiergate/internal/lab/tierlog"
+	"tiergate/loadtest/rig/tierlog"
 )
 
 // sources is the number of metadata partitions in these tests.

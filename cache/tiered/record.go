@@ -7,7 +7,7 @@ import (
 	"cmp"
 	"slices"
 
-	"tiergate/internal/remoterecord"
+	"tiergate/cache/remoterecord"
 )
 
 // UUID is a Kafka Uuid, most significant byte first.

@@ -10,7 +10,7 @@ import (
 	"math"
 	"slices"
 
-	"tiergate/internal/remoterecord"
+	"tiergate/cache/remoterecord"
 )
 
 // Segments.Log returns these errors if the segments of a partition form no log.

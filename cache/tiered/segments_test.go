@@ -13,7 +13,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"tiergate/internal/lab/tierlog"
+	"tiergate/loadtest/rig/tierlog"
 )
 
 // collect reads segments such as "0-9 0@0 2@5 deleted": offsets, leader epochs with their starts, and a state other than finished.

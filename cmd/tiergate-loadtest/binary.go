@@ -6,7 +6,7 @@ package main
 import (
 	"context"
 
-	"tiergate/loadtest/gate"
+	"tiergate/loadtest/rig/gate"
 )
 
 // BinaryFlag is the flag of commands that start tiergate.

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"time"
 
-	"tiergate/internal/lab/clientrecovery"
 	"tiergate/internal/program"
-	"tiergate/loadtest/kafka"
+	"tiergate/loadtest/clientrecovery"
 	"tiergate/loadtest/report"
+	"tiergate/loadtest/rig/kafka"
 )
 
 // ClientRecoveryCmd is `tiergate-loadtest client-recovery`.

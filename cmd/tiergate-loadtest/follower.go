@@ -12,8 +12,8 @@ import (
 
 	"tiergate/internal/program"
 	"tiergate/loadtest/follower"
-	"tiergate/loadtest/kafka"
 	"tiergate/loadtest/report"
+	"tiergate/loadtest/rig/kafka"
 )
 
 // maxSegments is what Kafka alone copies within the time for which a test waits.

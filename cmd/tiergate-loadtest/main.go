@@ -11,7 +11,7 @@ import (
 	"runtime/debug"
 
 	"tiergate/internal/program"
-	"tiergate/loadtest/raw"
+	"tiergate/loadtest/rig/raw"
 )
 
 // Env is what commands get from the process.

@@ -16,11 +16,11 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"tiergate/internal/program"
-	"tiergate/loadtest/gate"
-	"tiergate/loadtest/kafka"
 	"tiergate/loadtest/load"
-	"tiergate/loadtest/raw"
 	"tiergate/loadtest/report"
+	"tiergate/loadtest/rig/gate"
+	"tiergate/loadtest/rig/kafka"
+	"tiergate/loadtest/rig/raw"
 )
 
 func TestMain(m *testing.M) {

@@ -11,7 +11,7 @@ import (
 
 	"tiergate/internal/program"
 	"tiergate/loadtest/follower"
-	"tiergate/loadtest/kafka"
+	"tiergate/loadtest/rig/kafka"
 )
 
 // PrepareCmd is `tiergate-loadtest prepare`.

@@ -12,8 +12,8 @@ import (
 
 	"tiergate/internal/program"
 	"tiergate/loadtest/load"
-	"tiergate/loadtest/machine"
 	"tiergate/loadtest/report"
+	"tiergate/loadtest/rig/machine"
 )
 
 // tables returns the report of a command whose results are tables.

@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"time"
 
+	"tiergate/config/loginconfig"
 	"tiergate/internal/input/parse"
-	"tiergate/internal/loginconfig"
 	"tiergate/internal/program"
 	"tiergate/loadtest/load"
 	"tiergate/loadtest/report"

@@ -17,8 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tiergate/internal/testkit"
 	"tiergate/loadtest/report"
+	"tiergate/test/kit"
 )
 
 // A closed terminal sends SIGHUP, and ends the reader of the output too.
@@ -30,22 +30,22 @@ func TestHangupCleansUp(t *testing.T) {
 	c, args := existing(t, out, "5m")
 	cmd := exec.CommandContext(t.Context(), "tiergate-loadtest", args...)
 	progress, err := cmd.StderrPipe()
-	testkit.Must(t, err)
-	testkit.Must(t, cmd.Start())
+	kit.Must(t, err)
+	kit.Must(t, cmd.Start())
 	lines := bufio.NewScanner(progress)
 	for lines.Scan() && !strings.HasPrefix(lines.Text(), "phase p") {
 		t.Log(lines.Text())
 	}
-	testkit.Must(t, progress.Close())
-	testkit.Must(t, cmd.Process.Signal(syscall.SIGHUP))
+	kit.Must(t, progress.Close())
+	kit.Must(t, cmd.Process.Signal(syscall.SIGHUP))
 	if err := cmd.Wait(); cmd.ProcessState.ExitCode() != 2 {
 		t.Fatalf("%v, want exit code 2", err)
 	}
 
 	r, err := report.ReadFile(filepath.Join(out, "report.json"))
-	testkit.Must(t, err)
+	kit.Must(t, err)
 	client, err := kgo.NewClient(kgo.SeedBrokers(c.Addresses()...))
-	testkit.Must(t, err)
+	kit.Must(t, err)
 	defer client.Close()
 	topics, err := kadm.NewClient(client).ListTopics(t.Context())
 	if err != nil || len(topics) > 0 || !r.Interrupted {

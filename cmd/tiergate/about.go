@@ -10,8 +10,8 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"tiergate/cmd/tiergate/internal/host"
 	"tiergate/cmd/tiergate/manual"
+	"tiergate/cmd/tiergate/server/host"
 	"tiergate/internal/program"
 )
 

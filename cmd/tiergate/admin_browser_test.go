@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"tiergate/internal/testkit/fixture"
+	"tiergate/test/kit/fixture"
 )
 
 // Headers of requests. Browsers send Sec-Fetch-Site only with HTTPS and to loopback addresses by their usual names.

@@ -17,7 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"tiergate/cmd/tiergate/internal/admin"
+	"tiergate/cmd/tiergate/server/admin"
 )
 
 // idleAdmin opens a connection to the admin port, makes one request and keeps it open.

@@ -14,11 +14,11 @@ import (
 	"strings"
 	"testing"
 
-	"tiergate/cmd/tiergate/internal/admin"
-	"tiergate/internal/lab/authority"
-	"tiergate/internal/lab/sim"
+	"tiergate/cmd/tiergate/server/admin"
 	"tiergate/internal/program"
-	"tiergate/internal/testkit/fixture"
+	"tiergate/loadtest/rig/authority"
+	"tiergate/loadtest/rig/sim"
+	"tiergate/test/kit/fixture"
 )
 
 // secureAdmin is a tiergate whose admin server has TLS and a password.

@@ -17,9 +17,9 @@ import (
 	"testing"
 	"time"
 
-	"tiergate/internal/lab/authority"
-	"tiergate/internal/testkit/fixture"
-	"tiergate/internal/testkit/stand"
+	"tiergate/loadtest/rig/authority"
+	"tiergate/test/kit/fixture"
+	"tiergate/test/kit/stand"
 )
 
 // statusAfter sends a header, and then a request as HAProxy does. It returns the status, or 0 if there is no response.

@@ -21,9 +21,9 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"tiergate/codec"
-	"tiergate/internal/lab/authority"
-	"tiergate/internal/lab/sim"
 	"tiergate/internal/program"
+	"tiergate/loadtest/rig/authority"
+	"tiergate/loadtest/rig/sim"
 )
 
 // runCommand runs a command in the test's process.

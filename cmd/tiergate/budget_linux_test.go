@@ -17,7 +17,7 @@ import (
 	"testing"
 
 	"tiergate/internal/program"
-	"tiergate/internal/testkit/stand"
+	"tiergate/test/kit/stand"
 )
 
 func der(v any) asn1.RawValue {

@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
-	"tiergate/cmd/tiergate/internal/gateway"
-	"tiergate/internal/testkit/fixture"
+	"tiergate/cmd/tiergate/server/gateway"
+	"tiergate/test/kit/fixture"
 )
 
 // The port of another program may respond with any JSON. The command runs in a group of its own,

@@ -6,8 +6,8 @@ package main
 import (
 	"context"
 
-	"tiergate/cmd/tiergate/internal/bootstrap"
-	"tiergate/cmd/tiergate/internal/check"
+	"tiergate/cmd/tiergate/inspect/bootstrap"
+	"tiergate/cmd/tiergate/inspect/check"
 	"tiergate/internal/program"
 )
 

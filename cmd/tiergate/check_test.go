@@ -14,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"tiergate/internal/testkit/fixture"
+	"tiergate/test/kit/fixture"
 )
 
 // A broker that resets the connection at the first request may expect TLS. Notes on the

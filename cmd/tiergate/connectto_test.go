@@ -17,9 +17,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"tiergate/internal/lab/authority"
-	"tiergate/internal/lab/sim"
 	"tiergate/internal/program"
+	"tiergate/loadtest/rig/authority"
+	"tiergate/loadtest/rig/sim"
 )
 
 // advertising is a listener that claims another address than the one at which it is reached.

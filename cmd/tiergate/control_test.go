@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"testing"
 
-	"tiergate/cmd/tiergate/internal/gateway"
-	"tiergate/internal/testkit/fixture"
+	"tiergate/cmd/tiergate/server/gateway"
+	"tiergate/test/kit/fixture"
 )
 
 // A SIGHUP during the start causes a reload afterwards: the file may have changed since it was read.

@@ -22,13 +22,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
-	"tiergate/cmd/tiergate/internal/bootstrap"
-	"tiergate/cmd/tiergate/internal/check"
+	"tiergate/cmd/tiergate/inspect/bootstrap"
+	"tiergate/cmd/tiergate/inspect/check"
 	"tiergate/codec"
-	"tiergate/internal/lab/authority"
-	"tiergate/internal/lab/sim"
 	"tiergate/internal/program"
-	"tiergate/internal/testkit/fixture"
+	"tiergate/loadtest/rig/authority"
+	"tiergate/loadtest/rig/sim"
+	"tiergate/test/kit/fixture"
 )
 
 // wantCommand runs a command, whose output must have a text.

@@ -21,11 +21,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/cmd/tiergate/internal/host"
+	"tiergate/cmd/tiergate/server/host"
 	"tiergate/codec"
-	"tiergate/internal/lab/sim"
-	"tiergate/internal/testkit/fixture"
-	"tiergate/internal/testkit/stand"
+	"tiergate/loadtest/rig/sim"
+	"tiergate/test/kit/fixture"
+	"tiergate/test/kit/stand"
 )
 
 // replaceable is a process whose last successor ends with the test.

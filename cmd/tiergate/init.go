@@ -9,7 +9,7 @@ import (
 	"fmt"
 	"io"
 
-	"tiergate/cmd/tiergate/internal/bootstrap"
+	"tiergate/cmd/tiergate/inspect/bootstrap"
 )
 
 // InitCmd is `tiergate init`.

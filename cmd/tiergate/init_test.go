@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"tiergate/config"
-	"tiergate/internal/lab/sim"
 	"tiergate/internal/program"
+	"tiergate/loadtest/rig/sim"
 )
 
 // The file of init names three brokers, so that it still works when the one of -b is down.

@@ -19,9 +19,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/internal/lab/authority"
-	"tiergate/internal/lab/sim"
-	"tiergate/internal/testkit/fixture"
+	"tiergate/loadtest/rig/authority"
+	"tiergate/loadtest/rig/sim"
+	"tiergate/test/kit/fixture"
 )
 
 // exchange produces a record into each partition with one client and reads all n records of

@@ -14,10 +14,10 @@ import (
 	"os/signal"
 	"slices"
 
-	"tiergate/cmd/tiergate/internal/bootstrap"
-	"tiergate/cmd/tiergate/internal/gateway"
-	"tiergate/cmd/tiergate/internal/host"
+	"tiergate/cmd/tiergate/inspect/bootstrap"
 	"tiergate/cmd/tiergate/output"
+	"tiergate/cmd/tiergate/server/gateway"
+	"tiergate/cmd/tiergate/server/host"
 	"tiergate/internal/program"
 )
 

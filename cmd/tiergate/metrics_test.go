@@ -18,10 +18,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/lab/sim"
-	"tiergate/internal/lab/tierlog"
-	"tiergate/internal/replica"
-	"tiergate/internal/testkit/fixture"
+	"tiergate/loadtest/rig/sim"
+	"tiergate/loadtest/rig/tierlog"
+	"tiergate/proxy/replica"
+	"tiergate/test/kit/fixture"
 )
 
 var update = flag.Bool("update", false, "write docs/metrics.md and deploy/monitoring/metrics.txt")

@@ -23,9 +23,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"tiergate/internal/lab/authority"
-	"tiergate/internal/lab/sim"
 	"tiergate/internal/program"
+	"tiergate/loadtest/rig/authority"
+	"tiergate/loadtest/rig/sim"
 )
 
 // mistake is a login that fails, as flags and as the properties of a client. Either can be empty.

@@ -17,10 +17,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/lab/sim"
-	"tiergate/internal/lab/tierlog"
-	"tiergate/internal/testkit/fixture"
-	"tiergate/loadtest/gate"
+	"tiergate/loadtest/rig/gate"
+	"tiergate/loadtest/rig/sim"
+	"tiergate/loadtest/rig/tierlog"
+	"tiergate/test/kit/fixture"
 )
 
 // Every scrape during reloads and upgrades gets a response, with the series of the upload monitor.

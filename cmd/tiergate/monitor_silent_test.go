@@ -10,9 +10,9 @@ import (
 	"testing"
 
 	"tiergate/codec"
-	"tiergate/internal/lab/sim"
-	"tiergate/internal/testkit/fixture"
-	"tiergate/internal/testkit/stand"
+	"tiergate/loadtest/rig/sim"
+	"tiergate/test/kit/fixture"
+	"tiergate/test/kit/stand"
 )
 
 // After the first timeout, every scrape has the partitions of the other leaders. For clicks-0, of

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"tiergate/cmd/tiergate/internal/host"
+	"tiergate/cmd/tiergate/server/host"
 	"tiergate/config"
-	"tiergate/internal/testkit/fixture"
+	"tiergate/test/kit/fixture"
 )
 
 // A service manager learns that tiergate is ready, that it lives, and that it stops.

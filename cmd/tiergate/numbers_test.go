@@ -29,10 +29,10 @@ import (
 	"tiergate/codec"
 	"tiergate/config"
 	"tiergate/internal/input/strictyaml"
-	"tiergate/internal/lab/authority"
-	"tiergate/internal/lab/sim"
-	"tiergate/internal/testkit/fixture"
-	"tiergate/internal/testkit/stand"
+	"tiergate/loadtest/rig/authority"
+	"tiergate/loadtest/rig/sim"
+	"tiergate/test/kit/fixture"
+	"tiergate/test/kit/stand"
 )
 
 // numericKey is a key whose value is a number, a time or a size.

@@ -8,8 +8,8 @@ import (
 	"errors"
 	"fmt"
 
-	"tiergate/cmd/tiergate/internal/offsets"
-	"tiergate/internal/overdue"
+	"tiergate/cmd/tiergate/inspect/offsets"
+	"tiergate/upstream/monitor/overdue"
 )
 
 // OffsetsCmd is `tiergate offsets`.

@@ -9,9 +9,9 @@ import (
 	"testing"
 
 	"tiergate/codec"
-	"tiergate/internal/lab/sim"
-	"tiergate/internal/lab/tierlog"
 	"tiergate/internal/program"
+	"tiergate/loadtest/rig/sim"
+	"tiergate/loadtest/rig/tierlog"
 )
 
 func runOffsets(t *testing.T, args ...string) (code int, stdout, stderr string) {

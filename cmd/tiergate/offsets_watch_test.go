@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 
 	"tiergate/codec"
-	"tiergate/internal/lab/sim"
 	"tiergate/internal/program"
+	"tiergate/loadtest/rig/sim"
 )
 
 // tables stops a command when it has printed a word, such as one of a table, that often.

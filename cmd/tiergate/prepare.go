@@ -4,7 +4,7 @@
 package main
 
 import (
-	"tiergate/cmd/tiergate/internal/broker/prepare"
+	"tiergate/cmd/tiergate/broker/prepare"
 	"tiergate/internal/program"
 )
 

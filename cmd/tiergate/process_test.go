@@ -18,9 +18,9 @@ import (
 	"testing"
 	"time"
 
-	"tiergate/internal/lab/authority"
-	"tiergate/internal/lab/sim"
-	"tiergate/internal/testkit/fixture"
+	"tiergate/loadtest/rig/authority"
+	"tiergate/loadtest/rig/sim"
+	"tiergate/test/kit/fixture"
 )
 
 // process is a tiergate process: the test's binary runs as the command.

@@ -4,7 +4,7 @@
 package main
 
 import (
-	"tiergate/cmd/tiergate/internal/broker/rebuild"
+	"tiergate/cmd/tiergate/broker/rebuild"
 	"tiergate/internal/program"
 )
 

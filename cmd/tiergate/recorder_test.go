@@ -19,7 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/internal/testkit/addresses"
+	"tiergate/test/kit/addresses"
 )
 
 // recorder wraps the client's side of connections. It decodes every response, and records each

@@ -19,7 +19,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"tiergate/internal/lab/sim"
+	"tiergate/loadtest/rig/sim"
 )
 
 // refusedCall is a system call that a seccomp filter refuses. With arguments, only calls that have

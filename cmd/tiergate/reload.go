@@ -7,8 +7,8 @@ import (
 	"context"
 	"fmt"
 
-	"tiergate/cmd/tiergate/internal/admin"
-	"tiergate/cmd/tiergate/internal/gateway"
+	"tiergate/cmd/tiergate/server/admin"
+	"tiergate/cmd/tiergate/server/gateway"
 )
 
 // ReloadCmd is `tiergate reload`.

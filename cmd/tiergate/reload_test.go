@@ -17,10 +17,10 @@ import (
 	"testing"
 	"time"
 
-	"tiergate/cmd/tiergate/internal/admin"
-	"tiergate/cmd/tiergate/internal/gateway"
-	"tiergate/internal/lab/sim"
-	"tiergate/internal/testkit/fixture"
+	"tiergate/cmd/tiergate/server/admin"
+	"tiergate/cmd/tiergate/server/gateway"
+	"tiergate/loadtest/rig/sim"
+	"tiergate/test/kit/fixture"
 )
 
 // file is the configuration of a process.

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"tiergate/internal/lab/authority"
 	"tiergate/internal/program"
-	"tiergate/internal/testkit/fixture"
+	"tiergate/loadtest/rig/authority"
+	"tiergate/test/kit/fixture"
 )
 
 // Neither a changed file, a reload nor an upgrade replaces a working certificate with one that clients refuse.

@@ -6,7 +6,7 @@ package main
 import (
 	"context"
 
-	"tiergate/cmd/tiergate/internal/broker/replicas"
+	"tiergate/cmd/tiergate/broker/replicas"
 )
 
 // ReplicasCmd is `tiergate replicas`.

@@ -12,10 +12,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/lab/sim"
-	"tiergate/internal/lab/tierlog"
 	"tiergate/internal/program"
-	"tiergate/internal/testkit/fixture"
+	"tiergate/loadtest/rig/sim"
+	"tiergate/loadtest/rig/tierlog"
+	"tiergate/test/kit/fixture"
 )
 
 // hide denies DESCRIBE on topics.

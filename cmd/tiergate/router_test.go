@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"tiergate/internal/program"
-	"tiergate/internal/testkit/fixture"
+	"tiergate/test/kit/fixture"
 )
 
 const largeHello = "; if a router in between cannot read a large TLS hello, try upstream.tls.groups: [X25519,P-256,P-384]"

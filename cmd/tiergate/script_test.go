@@ -24,8 +24,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/lab/sim"
-	"tiergate/loadtest/kafka"
+	"tiergate/loadtest/rig/kafka"
+	"tiergate/loadtest/rig/sim"
 )
 
 func TestMain(m *testing.M) {

@@ -22,8 +22,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"tiergate/config"
-	"tiergate/internal/lab/sim"
-	"tiergate/internal/testkit/fixture"
+	"tiergate/loadtest/rig/sim"
+	"tiergate/test/kit/fixture"
 )
 
 // The passwords of the service client, of a client, and of a client that is refused.

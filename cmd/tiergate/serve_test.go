@@ -14,13 +14,13 @@ import (
 
 	"go.uber.org/goleak"
 
-	"tiergate/cmd/tiergate/internal/gateway"
 	"tiergate/cmd/tiergate/output"
+	"tiergate/cmd/tiergate/server/gateway"
 	"tiergate/config"
-	"tiergate/internal/lab/sim"
 	"tiergate/internal/program"
-	"tiergate/internal/testkit/fixture"
+	"tiergate/loadtest/rig/sim"
 	"tiergate/proxy"
+	"tiergate/test/kit/fixture"
 )
 
 // queued is the standard error of a command that runs in the test.

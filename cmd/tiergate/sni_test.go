@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"tiergate/internal/lab/sim"
+	"tiergate/loadtest/rig/sim"
 )
 
 // The count of fallbacks stays over a reload, and is removed with its listener.

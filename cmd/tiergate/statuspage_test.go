@@ -17,9 +17,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/lab/sim"
-	"tiergate/internal/lab/tierlog"
-	"tiergate/internal/testkit/fixture"
+	"tiergate/loadtest/rig/sim"
+	"tiergate/loadtest/rig/tierlog"
+	"tiergate/test/kit/fixture"
 )
 
 // tagged are the tags of a page, and tables its rows: the texts of their cells, separated by |.

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"tiergate/internal/testkit/fixture"
+	"tiergate/test/kit/fixture"
 )
 
 // A shell under a supervisor's name plays it.

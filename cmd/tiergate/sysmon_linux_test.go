@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"tiergate/internal/testkit/fixture"
+	"tiergate/test/kit/fixture"
 )
 
 // hasCgo reports whether the test's binary is linked with cgo, as with the race detector.

@@ -23,9 +23,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/lab/authority"
-	"tiergate/internal/lab/sim"
-	"tiergate/internal/testkit/fixture"
+	"tiergate/loadtest/rig/authority"
+	"tiergate/loadtest/rig/sim"
+	"tiergate/test/kit/fixture"
 )
 
 // secured is a simulated cluster with TLS, and the files of a test.

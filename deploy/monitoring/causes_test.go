@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"tiergate/internal/overdue"
+	"tiergate/upstream/monitor/overdue"
 )
 
 // late returns the series of one overdue partition of a topic. Those of `series: topic` come first.

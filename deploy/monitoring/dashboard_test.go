@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"tiergate/internal/overdue"
+	"tiergate/upstream/monitor/overdue"
 )
 
 func TestDashboardBeginsWithUploads(t *testing.T) {

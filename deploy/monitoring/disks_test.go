@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"tiergate/internal/overdue"
+	"tiergate/upstream/monitor/overdue"
 )
 
 const filling, nearlyFull = "TiergateDiskFilling", "TiergateDiskNearlyFull"

@@ -250,7 +250,7 @@ if __name__ == "__main__":
         for copy in ("alerts.yaml", "dashboard.json"):  # a chart cannot read files outside its directory
             (DEPLOY / "chart/files" / copy).write_text((DEPLOY / "monitoring" / copy).read_text())
         # Go cannot embed a file of another module.
-        (DEPLOY.parent / "cmd/tiergate/internal/admin/alerts.yaml").write_text((DEPLOY / "monitoring/alerts.yaml").read_text())
+        (DEPLOY.parent / "cmd/tiergate/server/admin/alerts.yaml").write_text((DEPLOY / "monitoring/alerts.yaml").read_text())
     else:
         sys.dont_write_bytecode = True
         unittest.main(module=None, argv=[sys.argv[0], "discover", "--start-directory", str(DEPLOY / "test"), *sys.argv[1:]])

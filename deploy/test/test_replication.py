@@ -1,7 +1,7 @@
 # SPDX-FileCopyrightText: the tiergate authors
 # SPDX-License-Identifier: Apache-2.0
 
-"""Checks the files of deploy/replication. internal/e2e/replicas runs the drop-in's commands beside real brokers."""
+"""Checks the files of deploy/replication. test/e2e/replicas runs the drop-in's commands beside real brokers."""
 
 import json
 import subprocess

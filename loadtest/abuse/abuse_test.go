@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"tiergate/internal/testkit/stand"
-	"tiergate/loadtest/gate"
 	"tiergate/loadtest/report"
+	"tiergate/loadtest/rig/gate"
+	"tiergate/test/kit/stand"
 )
 
 // A thin slice of the table. Clients have more time than in the table: machines that run

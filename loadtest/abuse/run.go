@@ -15,10 +15,10 @@ import (
 	"sync"
 	"time"
 
-	"tiergate/loadtest/gate"
-	"tiergate/loadtest/kafka"
-	"tiergate/loadtest/machine"
 	"tiergate/loadtest/report"
+	"tiergate/loadtest/rig/gate"
+	"tiergate/loadtest/rig/kafka"
+	"tiergate/loadtest/rig/machine"
 )
 
 // The proxies that are attacked.

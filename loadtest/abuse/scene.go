@@ -20,8 +20,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"tiergate/codec"
-	"tiergate/loadtest/gate"
-	"tiergate/loadtest/kafka"
+	"tiergate/loadtest/rig/gate"
+	"tiergate/loadtest/rig/kafka"
 )
 
 // proxyHeader is what a balancer sends in front of a well-behaved client.

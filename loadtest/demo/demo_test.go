@@ -19,10 +19,10 @@ import (
 	"go.uber.org/goleak"
 
 	"tiergate/codec"
-	"tiergate/internal/lab/sim"
-	"tiergate/internal/lab/tierlog"
-	"tiergate/loadtest/gate"
-	"tiergate/loadtest/kafka"
+	"tiergate/loadtest/rig/gate"
+	"tiergate/loadtest/rig/kafka"
+	"tiergate/loadtest/rig/sim"
+	"tiergate/loadtest/rig/tierlog"
 )
 
 // binary is the tiergate that TestMain has built.

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"tiergate/internal/lab/sim"
+	"tiergate/loadtest/rig/sim"
 )
 
 // The upload of one partition has been stuck for a while.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/internal/lab/cluster"
+	"tiergate/loadtest/rig/cluster"
 )
 
 // Positions in a record batch. Source: DefaultRecordBatch.

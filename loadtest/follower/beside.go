@@ -14,12 +14,12 @@ import (
 	"strings"
 	"time"
 
-	"tiergate/internal/lab/cluster"
-	"tiergate/internal/lab/rebuildlab"
-	"tiergate/internal/lab/replication"
 	"tiergate/internal/number"
-	"tiergate/loadtest/kafka"
 	"tiergate/loadtest/report"
+	"tiergate/loadtest/rig/cluster"
+	"tiergate/loadtest/rig/kafka"
+	"tiergate/loadtest/rig/rebuildlab"
+	"tiergate/loadtest/rig/replication"
 )
 
 // The cluster of MeasureRebuild.

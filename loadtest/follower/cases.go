@@ -96,7 +96,7 @@ func emptyCases() []Case {
 		},
 		{
 			// -6 is none and the local log starts after the log. The active segment is rolled and
-			// uploaded as loadtest/kafka does it.
+			// uploaded as loadtest/rig/kafka does it.
 			Name: "everything uploaded and gone locally", configs: tiered(),
 			build: steps(
 				segments(5), alter(map[string]string{"segment.ms": "1000", "local.retention.ms": "1000"}),

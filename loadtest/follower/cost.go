@@ -14,9 +14,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tiergate/internal/lab/cluster"
-	"tiergate/internal/lab/replication"
 	"tiergate/loadtest/report"
+	"tiergate/loadtest/rig/cluster"
+	"tiergate/loadtest/rig/replication"
 )
 
 // The load of MeasureCost.

@@ -16,9 +16,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
-	"tiergate/internal/lab/cluster"
-	"tiergate/internal/lab/replication"
-	"tiergate/loadtest/kafka"
+	"tiergate/loadtest/rig/cluster"
+	"tiergate/loadtest/rig/kafka"
+	"tiergate/loadtest/rig/replication"
 )
 
 // Options are the options of Run.

@@ -13,9 +13,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tiergate/internal/lab/replication"
 	"tiergate/internal/number"
-	"tiergate/loadtest/kafka"
+	"tiergate/loadtest/rig/kafka"
+	"tiergate/loadtest/rig/replication"
 )
 
 // The topic of ShowPrepare. The leader has deleted the first of its segments locally.

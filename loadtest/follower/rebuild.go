@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"tiergate/internal/lab/cluster"
+	"tiergate/loadtest/rig/cluster"
 )
 
 // whileDown is what happens to a topic between the stop and the start of the follower.

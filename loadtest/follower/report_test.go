@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"tiergate/loadtest/kafka"
+	"tiergate/loadtest/rig/kafka"
 )
 
 func rebuilt(version string, policy Policy, start int64) Row {

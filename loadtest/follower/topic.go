@@ -19,9 +19,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/internal/lab/cluster"
-	"tiergate/internal/lab/replication"
-	"tiergate/loadtest/kafka"
+	"tiergate/loadtest/rig/cluster"
+	"tiergate/loadtest/rig/kafka"
+	"tiergate/loadtest/rig/replication"
 )
 
 // segmentMillis is segment.ms: a record that is younger than the first one of the active

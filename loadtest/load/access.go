@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 
 	"tiergate/config"
-	"tiergate/loadtest/kafka"
+	"tiergate/loadtest/rig/kafka"
 )
 
 // access has what a client needs to connect: the addresses, TLS and SASL.

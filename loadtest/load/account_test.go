@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/internal/testkit"
 	"tiergate/loadtest/report"
+	"tiergate/test/kit"
 )
 
 func wantOutcome(t *testing.T, r *report.Run, err error, outcome report.Outcome, texts ...string) {
@@ -41,7 +41,7 @@ func TestEventsThatDoNothingMakeARunIncomplete(t *testing.T) {
 		t.Helper()
 		text := "phases: [{name: p, duration: 500ms, faults: [" + faults + "], workloads: [{rate: 50, partitions: 1, in_flight: 100, " + workload + "}]}]"
 		s, err := Parse("s.yaml", []byte("name: s\nclusters: [{kind: sim}]\ntargets: [{kind: tiergate}]\n"+text))
-		testkit.Must(t, err)
+		kit.Must(t, err)
 		r, err := Run(t.Context(), Options{Scenario: s, Progress: newLogProgress(t, nil)})
 		wantOutcome(t, r, err, outcome, texts...)
 	}
@@ -119,9 +119,9 @@ func TestDoubtsAboutATurnReachCompare(t *testing.T) {
 		u.account(why)
 
 		var stored bytes.Buffer
-		testkit.Must(t, report.WriteJSON(&stored, u.report))
+		kit.Must(t, report.WriteJSON(&stored, u.report))
 		r, err := report.ReadJSON(&stored)
-		testkit.Must(t, err)
+		kit.Must(t, err)
 		if notes := strings.Join(report.Compare(r, r).Notes, "\n"); !strings.Contains(notes, want) {
 			t.Errorf("the notes lack %q:\n%s", want, notes)
 		}

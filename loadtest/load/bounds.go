@@ -6,8 +6,8 @@ package load
 import (
 	"fmt"
 
-	"tiergate/loadtest/kafka"
 	"tiergate/loadtest/report"
+	"tiergate/loadtest/rig/kafka"
 )
 
 // state has the offsets that the broker itself returned for a partition: -2, -4, -5 and -1.

@@ -9,9 +9,9 @@ import (
 	"pgregory.net/rapid"
 
 	"tiergate/codec"
-	"tiergate/internal/lab/tierlog"
-	"tiergate/loadtest/kafka"
 	"tiergate/loadtest/report"
+	"tiergate/loadtest/rig/kafka"
+	"tiergate/loadtest/rig/tierlog"
 )
 
 // stateOf reads from a model what a snapshot reads from brokers.

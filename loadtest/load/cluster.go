@@ -24,13 +24,13 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 
 	"tiergate/codec"
-	"tiergate/internal/lab/sim"
-	"tiergate/internal/lab/tierlog"
 	"tiergate/internal/program"
-	"tiergate/loadtest/internal/budget"
-	"tiergate/loadtest/kafka"
-	"tiergate/loadtest/raw"
+	"tiergate/loadtest/load/budget"
 	"tiergate/loadtest/report"
+	"tiergate/loadtest/rig/kafka"
+	"tiergate/loadtest/rig/raw"
+	"tiergate/loadtest/rig/sim"
+	"tiergate/loadtest/rig/tierlog"
 	"tiergate/upstream/login"
 )
 

@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/internal/lab/sim"
-	"tiergate/loadtest/fault"
+	"tiergate/loadtest/rig/fault"
+	"tiergate/loadtest/rig/sim"
 )
 
 // lines collects what a run says, and calls f once a second of a turn.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/loadtest/internal/budget"
+	"tiergate/loadtest/load/budget"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/internal/lab/sim"
 	"tiergate/loadtest/report"
+	"tiergate/loadtest/rig/sim"
 )
 
 // watched is a simulated cluster that a run takes for an existing one. It records what the run does to it.

@@ -36,5 +36,5 @@
 // turn. If no occurrence of a cut has found an open connection, the last one waits 30 s for a connection.
 //
 // The harness uses tiergate from the outside, as users do. It starts the binary. Of the proxy's packages, it imports
-// only codec, upstream/login, internal/loginconfig, internal/lookup and the parsers in internal/input.
+// only codec, upstream/login, config/loginconfig, upstream/lookup and the parsers in internal/input.
 package load

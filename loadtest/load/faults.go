@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"tiergate/loadtest/fault"
 	"tiergate/loadtest/report"
+	"tiergate/loadtest/rig/fault"
 )
 
 // relayedSides returns the sides of a target on which connections go through a relay. A relay adds latency, so it is

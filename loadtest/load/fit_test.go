@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"tiergate/internal/lab/sim"
 	"tiergate/loadtest/report"
+	"tiergate/loadtest/rig/sim"
 )
 
 // runOnExisting runs workloads on a simulated cluster, which the run takes for an existing one.

@@ -13,10 +13,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/loadtest/gate"
-	"tiergate/loadtest/machine"
-	"tiergate/loadtest/raw"
 	"tiergate/loadtest/report"
+	"tiergate/loadtest/rig/gate"
+	"tiergate/loadtest/rig/machine"
+	"tiergate/loadtest/rig/raw"
 )
 
 // framesJob exchanges prepared frames with the server of a cluster of kind frames. The workload

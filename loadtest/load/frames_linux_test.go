@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"tiergate/internal/testkit/stand"
-	"tiergate/loadtest/raw"
 	"tiergate/loadtest/report"
+	"tiergate/loadtest/rig/raw"
+	"tiergate/test/kit/stand"
 )
 
 func TestMain(m *testing.M) {

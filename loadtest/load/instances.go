@@ -12,10 +12,10 @@ import (
 	"strings"
 	"sync"
 
-	"tiergate/loadtest/fault"
-	"tiergate/loadtest/gate"
-	"tiergate/loadtest/internal/balancer"
-	"tiergate/loadtest/kafka"
+	"tiergate/loadtest/rig/balancer"
+	"tiergate/loadtest/rig/fault"
+	"tiergate/loadtest/rig/gate"
+	"tiergate/loadtest/rig/kafka"
 )
 
 // instances are the tiergate processes of one target behind HAProxy. They advertise HAProxy's ports.

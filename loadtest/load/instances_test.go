@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"tiergate/internal/testkit/stand"
-	"tiergate/loadtest/gate"
 	"tiergate/loadtest/report"
+	"tiergate/loadtest/rig/gate"
+	"tiergate/test/kit/stand"
 )
 
 // Each fault has a phase of its own, so that their order does not depend on the machine's speed.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/loadtest/kafka"
+	"tiergate/loadtest/rig/kafka"
 )
 
 // leaders returns the topic's partitions by the address of their leader, and the topic id.

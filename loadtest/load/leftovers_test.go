@@ -9,8 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/internal/lab/sim"
-	"tiergate/internal/lab/tierlog"
+	"tiergate/loadtest/rig/sim"
+	"tiergate/loadtest/rig/tierlog"
 )
 
 func TestLeftoversAreNamedAndStay(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/loadtest/kafka"
+	"tiergate/loadtest/rig/kafka"
 )
 
 // limits are the settings that a cluster would give to a topic. Brokers return them only to a user with the ACL

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"tiergate/internal/loginconfig"
-	"tiergate/loadtest/gate"
+	"tiergate/config/loginconfig"
+	"tiergate/loadtest/rig/gate"
 )
 
 // with returns the scenario with the options applied, and notes on what is left out.

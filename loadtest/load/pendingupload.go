@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"tiergate/codec"
-	"tiergate/loadtest/kafka"
 	"tiergate/loadtest/report"
+	"tiergate/loadtest/rig/kafka"
 )
 
 // pendingUploadJob runs clients that request one timestamp for every partition of a topic. Each client has its own

@@ -14,8 +14,8 @@ import (
 	"strings"
 	"time"
 
-	"tiergate/loadtest/kafka"
 	"tiergate/loadtest/report"
+	"tiergate/loadtest/rig/kafka"
 )
 
 // perfTestJob runs kafka-producer-perf-test or kafka-consumer-perf-test once, with the defaults of

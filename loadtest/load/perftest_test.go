@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"tiergate/loadtest/kafka"
+	"tiergate/loadtest/rig/kafka"
 )
 
 func TestResultsOfPerfTests(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tiergate/internal/lab/transaction"
-	"tiergate/loadtest/internal/budget"
+	"tiergate/loadtest/load/budget"
+	"tiergate/loadtest/rig/transaction"
 )
 
 // producer sends numbered records to one topic. Acknowledged records and values are reused, so

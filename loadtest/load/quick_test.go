@@ -19,10 +19,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/internal/lab/authority"
-	"tiergate/internal/lab/sim"
-	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/report"
+	"tiergate/loadtest/rig/authority"
+	"tiergate/loadtest/rig/sim"
+	"tiergate/test/kit/stand"
 	"tiergate/upstream/login"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/internal/lab/sim"
 	"tiergate/loadtest/report"
+	"tiergate/loadtest/rig/sim"
 )
 
 // Records that the broker rejects are errors. They are no rate, they are not lost, and no consumer

@@ -21,11 +21,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"tiergate/config"
-	"tiergate/internal/loginconfig"
-	"tiergate/loadtest/gate"
-	"tiergate/loadtest/internal/budget"
-	"tiergate/loadtest/machine"
+	"tiergate/config/loginconfig"
+	"tiergate/loadtest/load/budget"
 	"tiergate/loadtest/report"
+	"tiergate/loadtest/rig/gate"
+	"tiergate/loadtest/rig/machine"
 	"tiergate/upstream/login"
 )
 

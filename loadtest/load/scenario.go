@@ -8,9 +8,9 @@ import (
 	"slices"
 
 	"tiergate/config"
-	"tiergate/internal/loginconfig"
-	"tiergate/loadtest/fault"
+	"tiergate/config/loginconfig"
 	"tiergate/loadtest/report"
+	"tiergate/loadtest/rig/fault"
 	"tiergate/upstream/login"
 )
 

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"tiergate/internal/input/strictyaml"
-	"tiergate/loadtest/fault"
 	"tiergate/loadtest/report"
+	"tiergate/loadtest/rig/fault"
 )
 
 func TestFaultsOfScenarios(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 	"sync"
 	"time"
 
-	"tiergate/loadtest/fault"
 	"tiergate/loadtest/report"
+	"tiergate/loadtest/rig/fault"
 )
 
 // overtime is how long after the planned end of a turn a fault may still begin, if its previous occurrence has delayed

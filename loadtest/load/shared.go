@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"tiergate/codec"
-	"tiergate/internal/lab/tierlog"
-	"tiergate/loadtest/kafka"
+	"tiergate/loadtest/rig/kafka"
+	"tiergate/loadtest/rig/tierlog"
 )
 
 // sharedTopic is one of Scenario.Topics on one cluster.

@@ -8,7 +8,7 @@ import (
 	"errors"
 	"testing"
 
-	"tiergate/internal/loginconfig"
+	"tiergate/config/loginconfig"
 	"tiergate/upstream/login"
 )
 

@@ -19,10 +19,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tiergate/internal/loginconfig"
-	"tiergate/loadtest/fault"
-	"tiergate/loadtest/gate"
-	"tiergate/loadtest/kafka"
+	"tiergate/config/loginconfig"
+	"tiergate/loadtest/rig/fault"
+	"tiergate/loadtest/rig/gate"
+	"tiergate/loadtest/rig/kafka"
 )
 
 // outputLog is the file in a target's directory that its processes write to.

@@ -17,8 +17,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"tiergate/codec"
-	"tiergate/loadtest/kafka"
 	"tiergate/loadtest/report"
+	"tiergate/loadtest/rig/kafka"
 )
 
 // tieringJob repeatedly turns the tiering of topics on and off, while it keeps requesting -6 for them. Half of the

@@ -14,8 +14,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"tiergate/loadtest/gate"
-	"tiergate/loadtest/machine"
+	"tiergate/loadtest/rig/gate"
+	"tiergate/loadtest/rig/machine"
 )
 
 // turn is one target in one round of a phase.

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"tiergate/loadtest/fault"
 	"tiergate/loadtest/report"
+	"tiergate/loadtest/rig/fault"
 )
 
 // validator finds faults that involve several keys, and values out of range.

@@ -109,10 +109,10 @@ type ClusterKind string
 
 // The kinds of clusters.
 const (
-	ClusterReal     ClusterKind = "real"     // started by the launcher, loadtest/kafka
-	ClusterSim      ClusterKind = "sim"      // in this process, internal/lab/sim
+	ClusterReal     ClusterKind = "real"     // started by the launcher, loadtest/rig/kafka
+	ClusterSim      ClusterKind = "sim"      // in this process, loadtest/rig/sim
 	ClusterExisting ClusterKind = "existing" // at addresses that the user gives
-	ClusterFrames   ClusterKind = "frames"   // a server for workloads of frames, loadtest/raw
+	ClusterFrames   ClusterKind = "frames"   // a server for workloads of frames, loadtest/rig/raw
 )
 
 // TargetKind is what is between clients and brokers.

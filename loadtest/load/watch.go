@@ -14,9 +14,9 @@ import (
 	"sync"
 	"time"
 
-	"tiergate/loadtest/gate"
-	"tiergate/loadtest/machine"
 	"tiergate/loadtest/report"
+	"tiergate/loadtest/rig/gate"
+	"tiergate/loadtest/rig/machine"
 )
 
 // errLoadEnded means that a job ended early, with an error of its own.

@@ -16,7 +16,7 @@ import (
 	"go.uber.org/goleak"
 	"golang.org/x/sys/unix"
 
-	"tiergate/internal/lab/authority"
+	"tiergate/loadtest/rig/authority"
 )
 
 // waitTimeout bounds every wait of these tests; none depends on how long it takes.

@@ -176,7 +176,7 @@
 //
 // # Replicas
 //
-// Package internal/replica decides where a follower starts.
+// Package proxy/replica decides where a follower starts.
 //
 // # Brokers without -5
 //

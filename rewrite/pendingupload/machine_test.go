@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/lab/tierlog"
+	"tiergate/loadtest/rig/tierlog"
 )
 
 func TestStateString(t *testing.T) {

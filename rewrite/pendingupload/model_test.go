@@ -12,7 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"tiergate/codec"
-	"tiergate/internal/lab/tierlog"
+	"tiergate/loadtest/rig/tierlog"
 )
 
 // move is one thing that happens to a log.

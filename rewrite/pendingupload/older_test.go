@@ -12,7 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"tiergate/codec"
-	"tiergate/internal/lab/tierlog"
+	"tiergate/loadtest/rig/tierlog"
 )
 
 // uploads says what is uploaded of a partition; again is as Machine.Wanted has it.

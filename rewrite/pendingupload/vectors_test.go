@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"tiergate/codec"
-	"tiergate/internal/lab/tierlog"
+	"tiergate/loadtest/rig/tierlog"
 )
 
 // TestVectors composes the response in every log state of docs/earliest-pending-upload.md.

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"tiergate/internal/lockout"
+	"tiergate/upstream/login/lockout"
 )
 
 // The simulated endpoint has one response for a secret in the header, and one for a secret in the form.

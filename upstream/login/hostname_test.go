@@ -7,7 +7,7 @@ import (
 	"crypto/x509"
 	"testing"
 
-	"tiergate/internal/lab/authority"
+	"tiergate/loadtest/rig/authority"
 )
 
 func TestHostNamesAsJava(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 	"github.com/jcmturner/gokrb5/v8/keytab"
 )
 
-// internal/e2e/identity has a real KDC. This one accepts connections, and never responds.
+// test/e2e/identity has a real KDC. This one accepts connections, and never responds.
 func TestKerberosFaults(t *testing.T) {
 	kdc, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 
 	"tiergate/internal/input/tlsfile"
-	"tiergate/internal/lab/authority"
+	"tiergate/loadtest/rig/authority"
 )
 
 // files writes certificates, secrets and client.properties, and returns their folder.

@@ -22,7 +22,7 @@ import (
 	"golang.org/x/oauth2/clientcredentials"
 
 	"tiergate/internal/input/parse"
-	"tiergate/internal/lockout"
+	"tiergate/upstream/login/lockout"
 )
 
 // Mechanism is a SASL mechanism, by the name that brokers have for it.

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// The passwords that Java's client and kcat send. internal/e2e/identity compares with the real ones.
+// The passwords that Java's client and kcat send. test/e2e/identity compares with the real ones.
 func TestPasswordsOfProperties(t *testing.T) {
 	const (
 		plain     = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n"

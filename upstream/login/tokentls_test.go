@@ -14,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"tiergate/internal/lab/authority"
+	"tiergate/loadtest/rig/authority"
 )
 
 // privateEndpoint starts a token endpoint with a certificate of a private CA for a host. It writes the CA to ca.pem,

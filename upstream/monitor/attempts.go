@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/internal/overdue"
-	"tiergate/internal/remotemetadata"
+	"tiergate/upstream/monitor/overdue"
+	"tiergate/upstream/remotemetadata"
 )
 
 const (

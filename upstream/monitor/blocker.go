@@ -7,8 +7,8 @@ import (
 	"context"
 	"time"
 
-	"tiergate/internal/lookup"
-	"tiergate/internal/overdue"
+	"tiergate/upstream/lookup"
+	"tiergate/upstream/monitor/overdue"
 )
 
 // transactionsTime bounds the search for the coordinators' view of open transactions.

@@ -11,10 +11,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/internal/firstbyte"
-	"tiergate/internal/lookup"
-	"tiergate/internal/overdue"
-	"tiergate/internal/tieredoffsets"
+	"tiergate/upstream/firstbyte"
+	"tiergate/upstream/lookup"
+	"tiergate/upstream/monitor/overdue"
+	"tiergate/upstream/monitor/tieredoffsets"
 )
 
 // broker is what the monitor knows of one broker. One goroutine at a time may use it.

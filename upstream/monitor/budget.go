@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"tiergate/internal/denial"
-	"tiergate/internal/overdue"
+	"tiergate/upstream/denial"
+	"tiergate/upstream/monitor/overdue"
 )
 
 // These budgets hold for each leader. docs/monitor.md says what they mean for its operator.

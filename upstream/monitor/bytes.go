@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/internal/lookup"
-	"tiergate/internal/overdue"
+	"tiergate/upstream/lookup"
+	"tiergate/upstream/monitor/overdue"
 )
 
 // sizesTime bounds one DescribeLogDirs, so that a silent broker without leaders does not hold up a round.

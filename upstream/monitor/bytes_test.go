@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/internal/lab/sim"
-	"tiergate/internal/lab/tierlog"
+	"tiergate/loadtest/rig/sim"
+	"tiergate/loadtest/rig/tierlog"
 )
 
 // instantly is a leader with only active segments, whose probes take no time.

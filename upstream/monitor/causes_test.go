@@ -14,10 +14,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/lab/tierlog"
-	"tiergate/internal/lookup"
-	"tiergate/internal/overdue"
-	"tiergate/internal/upload"
+	"tiergate/loadtest/rig/tierlog"
+	"tiergate/upstream/lookup"
+	"tiergate/upstream/monitor/overdue"
+	"tiergate/upstream/monitor/upload"
 )
 
 // closedBed has a closed segment in t-0.

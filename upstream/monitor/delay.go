@@ -8,7 +8,7 @@ import (
 	"context"
 	"slices"
 
-	"tiergate/internal/lookup"
+	"tiergate/upstream/lookup"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"tiergate/internal/overdue"
-	"tiergate/internal/survey"
+	"tiergate/upstream/monitor/overdue"
+	"tiergate/upstream/survey"
 )
 
 // hiddenEvery is the time between two searches for hidden topics. It is long because each search makes every broker

@@ -14,8 +14,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"tiergate/internal/lookup"
-	"tiergate/internal/overdue"
+	"tiergate/upstream/lookup"
+	"tiergate/upstream/monitor/overdue"
 )
 
 // fleet is a leader of many partitions, whose probes take simulated time.

@@ -17,9 +17,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"tiergate/internal/overdue"
-	"tiergate/internal/remoterecord"
-	"tiergate/internal/upload"
+	"tiergate/cache/remoterecord"
+	"tiergate/upstream/monitor/overdue"
+	"tiergate/upstream/monitor/upload"
 )
 
 // scene describes a leader, what happens to it, and who watches it. Its times count from the start of the site.

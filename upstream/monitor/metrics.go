@@ -9,9 +9,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"tiergate/internal/overdue"
-	"tiergate/internal/survey"
-	"tiergate/internal/upload"
+	"tiergate/upstream/monitor/overdue"
+	"tiergate/upstream/monitor/upload"
+	"tiergate/upstream/survey"
 )
 
 // metrics are the counters of a Monitor, and the gauges of its partitions, which are made from

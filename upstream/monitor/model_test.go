@@ -14,11 +14,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"tiergate/internal/lookup"
-	"tiergate/internal/overdue"
-	"tiergate/internal/remotemetadata"
-	"tiergate/internal/remoterecord"
-	"tiergate/internal/upload"
+	"tiergate/cache/remoterecord"
+	"tiergate/upstream/lookup"
+	"tiergate/upstream/monitor/overdue"
+	"tiergate/upstream/monitor/upload"
+	"tiergate/upstream/remotemetadata"
 )
 
 const (

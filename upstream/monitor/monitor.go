@@ -18,12 +18,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/denial"
-	"tiergate/internal/firstbyte"
-	"tiergate/internal/overdue"
-	"tiergate/internal/remotemetadata"
-	"tiergate/internal/survey"
 	"tiergate/rewrite/pendingupload"
+	"tiergate/upstream/denial"
+	"tiergate/upstream/firstbyte"
+	"tiergate/upstream/monitor/overdue"
+	"tiergate/upstream/remotemetadata"
+	"tiergate/upstream/survey"
 )
 
 const (

@@ -23,10 +23,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/lab/sim"
-	"tiergate/internal/lab/tierlog"
-	"tiergate/internal/lookup"
+	"tiergate/loadtest/rig/sim"
+	"tiergate/loadtest/rig/tierlog"
 	"tiergate/rewrite/pendingupload"
+	"tiergate/upstream/lookup"
 )
 
 // bed is a Monitor of a simulated cluster. Its rounds are run by the test.

@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"tiergate/codec"
-	"tiergate/internal/lookup"
-	"tiergate/internal/upload"
+	"tiergate/upstream/lookup"
+	"tiergate/upstream/monitor/upload"
 )
 
 // offsets requests -4, -5, -6 and -1 of partitions, in this order (see the package documentation).

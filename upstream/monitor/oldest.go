@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tiergate/internal/lookup"
-	"tiergate/internal/overdue"
+	"tiergate/upstream/lookup"
+	"tiergate/upstream/monitor/overdue"
 )
 
 // errNoRecord is a response to Fetch without the record, for example because it was deleted.

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"tiergate/internal/overdue"
+	"tiergate/upstream/monitor/overdue"
 )
 
 // oracle knows what the monitor may say of a scene, and what it must say by when. docs/monitor.md states these times.

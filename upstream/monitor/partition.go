@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"time"
 
-	"tiergate/internal/overdue"
-	"tiergate/internal/upload"
+	"tiergate/upstream/monitor/overdue"
+	"tiergate/upstream/monitor/upload"
 )
 
 // Partition is what the last round found out about a partition.

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"tiergate/codec"
-	"tiergate/internal/lookup"
-	"tiergate/internal/remotemetadata"
+	"tiergate/upstream/lookup"
+	"tiergate/upstream/remotemetadata"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/lookup"
+	"tiergate/upstream/lookup"
 )
 
 // futureLocalReplica is the replica id of a Fetch that reads up to the log end with a consumer's ACLs. Source:

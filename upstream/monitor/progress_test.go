@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/lab/sim"
-	"tiergate/internal/lab/tierlog"
+	"tiergate/loadtest/rig/sim"
+	"tiergate/loadtest/rig/tierlog"
 	"tiergate/rewrite/pendingupload"
 )
 

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"tiergate/internal/survey"
+	"tiergate/upstream/survey"
 )
 
 const (

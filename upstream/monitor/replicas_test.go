@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/internal/lab/sim"
-	"tiergate/internal/survey"
+	"tiergate/loadtest/rig/sim"
+	"tiergate/upstream/survey"
 )
 
 func TestDamagedReplica(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"tiergate/internal/tieredoffsets"
+	"tiergate/upstream/monitor/tieredoffsets"
 )
 
 // round requests everything once. The error is the first of its faults.

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"tiergate/internal/overdue"
-	"tiergate/internal/remoterecord"
+	"tiergate/cache/remoterecord"
+	"tiergate/upstream/monitor/overdue"
 )
 
 const (

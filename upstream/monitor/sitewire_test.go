@@ -16,10 +16,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/cache/remoterecord"
 	"tiergate/cache/tiered"
 	"tiergate/codec"
-	"tiergate/internal/overdue"
-	"tiergate/internal/remoterecord"
+	"tiergate/upstream/monitor/overdue"
 )
 
 // metadataPartitions is the size of a site's __remote_log_metadata. Its two nodes lead them in turn.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"tiergate/internal/overdue"
+	"tiergate/upstream/monitor/overdue"
 )
 
 func smallSegments() *leader {

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/denial"
+	"tiergate/upstream/denial"
 )
 
 // sparing is the Client and the RemoteStorage of opts, but does not keep requesting the configs of topics that are denied.

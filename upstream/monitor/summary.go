@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"tiergate/internal/number"
-	"tiergate/internal/overdue"
-	"tiergate/internal/upload"
+	"tiergate/upstream/monitor/overdue"
+	"tiergate/upstream/monitor/upload"
 )
 
 // keptAfter is how long uploaded segments may outlive the local retention, as in the alert

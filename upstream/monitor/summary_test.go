@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"tiergate/codec"
-	"tiergate/internal/lab/sim"
-	"tiergate/internal/lab/tierlog"
-	"tiergate/internal/overdue"
+	"tiergate/loadtest/rig/sim"
+	"tiergate/loadtest/rig/tierlog"
+	"tiergate/upstream/monitor/overdue"
 )
 
 // probed is a leader whose probes take no time, and have the result that a test sets.

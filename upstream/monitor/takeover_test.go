@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/codec"
-	"tiergate/internal/lab/sim"
-	"tiergate/internal/lab/tierlog"
+	"tiergate/loadtest/rig/sim"
+	"tiergate/loadtest/rig/tierlog"
 )
 
 // replace is a reload: a new monitor with other options inherits from that of the bed.

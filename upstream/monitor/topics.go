@@ -19,8 +19,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/lookup"
-	"tiergate/internal/upload"
+	"tiergate/upstream/lookup"
+	"tiergate/upstream/monitor/upload"
 )
 
 const (

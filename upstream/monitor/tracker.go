@@ -11,8 +11,8 @@ import (
 	"slices"
 	"time"
 
-	"tiergate/internal/overdue"
-	"tiergate/internal/upload"
+	"tiergate/upstream/monitor/overdue"
+	"tiergate/upstream/monitor/upload"
 )
 
 // errNoOffsets is a sample without offsets.

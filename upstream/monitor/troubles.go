@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"tiergate/internal/number"
-	"tiergate/internal/overdue"
+	"tiergate/upstream/monitor/overdue"
 )
 
 // troubles are the troubles whose beginning is in the log, and whose end is not. Their values are replaced, never

@@ -8,8 +8,8 @@ import (
 	"context"
 	"errors"
 
-	"tiergate/internal/overdue"
-	"tiergate/internal/upload"
+	"tiergate/upstream/monitor/overdue"
+	"tiergate/upstream/monitor/upload"
 )
 
 // judge adds the evidence that no single leader has, decides about each partition, and then adds the ages.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"tiergate/internal/overdue"
+	"tiergate/upstream/monitor/overdue"
 )
 
 // outcome is the state, and the cause if there is one.

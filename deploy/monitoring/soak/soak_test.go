@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"tiergate/loadtest/kafka"
+	"tiergate/loadtest/rig/kafka"
 )
 
 const (

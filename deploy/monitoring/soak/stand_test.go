@@ -28,13 +28,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/lab/authority"
-	"tiergate/internal/testkit/security"
-	"tiergate/internal/testkit/stand"
-	"tiergate/loadtest/gate"
-	"tiergate/loadtest/kafka"
 	"tiergate/loadtest/load"
 	"tiergate/loadtest/report"
+	"tiergate/loadtest/rig/authority"
+	"tiergate/loadtest/rig/gate"
+	"tiergate/loadtest/rig/kafka"
+	"tiergate/test/kit/security"
+	"tiergate/test/kit/stand"
 	"tiergate/upstream/login"
 )
 

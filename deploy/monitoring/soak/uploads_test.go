@@ -18,9 +18,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tiergate/internal/testkit/stand"
-	"tiergate/loadtest/gate"
-	"tiergate/loadtest/kafka"
+	"tiergate/loadtest/rig/gate"
+	"tiergate/loadtest/rig/kafka"
+	"tiergate/test/kit/stand"
 )
 
 const (

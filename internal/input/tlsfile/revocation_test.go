@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"tiergate/internal/lab/authority"
+	"tiergate/loadtest/rig/authority"
 )
 
 func TestRevocations(t *testing.T) {

@@ -15,10 +15,10 @@ import (
 
 	"software.sslmate.com/src/go-pkcs12"
 
-	"tiergate/internal/lab/authority"
+	"tiergate/loadtest/rig/authority"
 )
 
-// internal/e2e/identity compares many more stores with Java.
+// test/e2e/identity compares many more stores with Java.
 func TestEncodingsOfPKCS12(t *testing.T) {
 	pair, err := KeyPair(file(t, "client.pem"), file(t, "plain.key"), Password{}, Password{})
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 	"net"
 	"strings"
 
-	"tiergate/internal/lockout"
+	"tiergate/upstream/login/lockout"
 )
 
 // maxHosts bounds the tickets in memory. Further hosts cost a request to the KDC for each connection.

@@ -18,7 +18,7 @@ import (
 	"github.com/jcmturner/gokrb5/v8/iana/keyusage"
 	"github.com/jcmturner/gokrb5/v8/messages"
 
-	"tiergate/internal/lockout"
+	"tiergate/upstream/login/lockout"
 )
 
 func TestResponsesOfTheKDC(t *testing.T) {

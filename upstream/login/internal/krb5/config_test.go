@@ -43,7 +43,7 @@ func configOf(t *testing.T, text string, o Options) (*config, error) {
 	return readConfig(o)
 }
 
-// internal/e2e/identity gives such forms to kinit and Java too.
+// test/e2e/identity gives such forms to kinit and Java too.
 func TestKDCsOfConfig(t *testing.T) {
 	const a, b = "[realms]\nR = {\nkdc = a\n}", "\n[realms]\nR = {\nkdc = b\n}\n"
 	for text, want := range map[string]string{

@@ -29,7 +29,7 @@ import (
 
 // fakeKDC is a simulated KDC for the client tool@A, which can also give responses that no real one gives.
 // Its tickets are not encrypted: they have the session key in place of the cipher text.
-// internal/e2e/identity has a real KDC.
+// test/e2e/identity has a real KDC.
 type fakeKDC struct {
 	t       *testing.T
 	options Options

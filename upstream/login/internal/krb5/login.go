@@ -21,7 +21,7 @@ import (
 	"github.com/jcmturner/gokrb5/v8/messages"
 	"github.com/jcmturner/gokrb5/v8/types"
 
-	"tiergate/internal/lockout"
+	"tiergate/upstream/login/lockout"
 )
 
 // login gets a ticket-granting ticket with the keys of the keytab, unless the KDC has refused them recently.

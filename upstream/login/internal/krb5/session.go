@@ -23,7 +23,7 @@ import (
 	"github.com/jcmturner/gokrb5/v8/messages"
 	"github.com/jcmturner/gokrb5/v8/types"
 
-	"tiergate/internal/lockout"
+	"tiergate/upstream/login/lockout"
 )
 
 // maxHops bounds the realms on the way to a service.

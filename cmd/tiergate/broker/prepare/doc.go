@@ -1,0 +1,53 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+// Package prepare is `tiergate prepare`. It writes the partition directories with which a broker's new replicas start
+// where the upload to remote storage ends, and it keeps a broker from starting if that would lose a partition.
+//
+// A run opens a site, and then calls parts that each have one job. Only the run keeps their results.
+//
+//	Options   flags and variables          options.go, variables.go
+//	run       the order of the steps       run.go, result.go, recoveryresult.go
+//	          for a stopped broker         stopped.go, recover.go, latch.go, protect.go, termination.go
+//	          for a plan                   planned.go, reassignment.go, leftovers.go
+//	site      the disk and the cluster     site.go, open.go, await.go, metadata.go, cordon.go
+//	gatherer  facts for package recovery   judge.go, remotelog.go, others.go, followers.go, groups.go, coordinators.go,
+//	                                       drops.go, uncompared.go
+//	decider   where replicas start         decide.go, keep.go; policy and proxy/replica have the rules
+//	writer    directories and elections    write.go, restore.go, elect.go
+//	report    what to do next              report.go, steps.go, stops.go, outage.go, podsteps.go, pod.go, commands.go,
+//	                                       resets.go, stranger.go, gone.go
+//	          what people read             text.go, recoverytext.go, reason.go
+//
+// # A prepared directory
+//
+// A run for a stopped broker waits until the controller has fenced it, and holds Kafka's lock. A prepared directory has an
+// empty segment at the replica's start, the topic id, and the leader's epochs, by which Kafka finds the remote segments.
+// A restore also sets the checkpoints of the log start and the high watermark. Other runs only lower a log start that is too
+// high, which can remain after a directory was deleted by hand.
+//
+// If a leader has just started and knows of no upload yet, the run waits until --wait is over. With --protect it does not
+// wait if another partition needs this broker to get a leader.
+//
+// An outdated directory does no harm. If the leader deletes its local segments past the prepared start before the broker
+// fetches, Kafka builds the replica as it would alone. A broker that starts drops the directory of a topic that was
+// deleted, or of a replica that was moved away.
+//
+// # --protect
+//
+// On a disk that Kafka has used, a broker that Kafka may elect is held back in these cases:
+//
+//   - Remote storage has records that the log lacks. Its metadata is read for at most 5 s.
+//   - The log is empty, and a running replica has records.
+//   - The log is gone, although Kafka's checkpoint says that it had records.
+//
+// The broker is also held back if its start would make Kafka elect a running replica that lacks uploaded records.
+//
+// On a new disk, a partition lets the broker start if it has a leader, or if Kafka will elect another broker. The broker
+// then stops being an eligible leader replica. It also starts if all other replicas run, and neither they nor remote
+// storage have records, since nothing can be saved.
+//
+// # Tests
+//
+// The tests use simulated brokers. testdata has whole outputs, which `go test -run TestOutput -update` rewrites.
+package prepare

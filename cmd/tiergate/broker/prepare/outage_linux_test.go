@@ -1,0 +1,345 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package prepare
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/cmd/tiergate/broker/logdir"
+	"tiergate/cmd/tiergate/next"
+	"tiergate/codec"
+	"tiergate/test/kit"
+)
+
+// isVoter makes the node a controller that has its metadata log, and that the quorum lacks.
+func (s *scene) isVoter() {
+	s.hasController(clusterNoQuorum, combined)
+	s.isFormatted()
+	s.hasUsedDisk()
+	s.write(s.dirs[0]+"/__cluster_metadata-0/00000000000000000000.log", nil)
+}
+
+func (s *scene) isLatchedVoter() {
+	s.isVoter()
+	dirs, err := logdir.Open(s.dirs, logdir.Write)
+	kit.Must(s.tb, err)
+	defer dirs.Close()
+	dirs.MetadataDir = s.dirs[0]
+	kit.Must(s.tb, dirs.LatchMetadata())
+	kit.Must(s.tb, dirs.Latch())
+}
+
+// hasShortLastBroker lets Kafka elect node 1, which has too little, and is the only broker that runs.
+func (s *scene) hasShortLastBroker() {
+	s.replicas = []int32{1, self}
+	s.isr = nil
+	s.elr = s.replicas
+	s.followers = map[int32]int64{1: 100}
+}
+
+// followsLeader gives the partition the leader 1, which lacks the last five records of the local log.
+func (s *scene) followsLeader() {
+	s.hasLongerLog()
+	s.epochs = s.epochs[:2]
+	s.end = 405
+	s.leader = 1
+	s.replicas = []int32{1, self}
+	s.isr = []int32{1}
+}
+
+// hasLedTooEarly leaves no remote segment, and gives the local log another history than the running node 2 has.
+func (s *scene) hasLedTooEarly() {
+	s.metadataLog().end = 0
+	s.down[2] = false
+	s.hasLog(0)
+	s.write(s.dirs[0]+"/orders-0/00000000000000000000.index", nil)
+	s.write(s.dirs[0]+"/orders-0/leader-epoch-checkpoint", []byte("0\n1\n99 0\n"))
+}
+
+func (s *scene) hasOnlyAFutureLog() {
+	s.write(s.dirs[0]+"/orders-0.0123-future/00000000000000000000.log", []byte("x"))
+}
+
+func failsWith(s *scene, topic string, code int16) {
+	on(s, func(_ int32, _ kmsg.Request, r *kmsg.ListOffsetsResponse) {
+		if r.Topics[0].Topic == topic {
+			r.Topics[0].Partitions[0].ErrorCode = code
+		}
+	})
+}
+
+// holds has a scene for each kind of hold, and says whether only a controller can end it.
+var holds = map[reason]struct {
+	change      func(*scene)
+	needsQuorum bool
+}{
+	notRequested:     {change: (*scene).doesNotRestore},
+	notChosen:        {change: func(s *scene) { s.Topic = []string{"other"} }},
+	metadataCut:      {change: func(s *scene) { s.metadataLog().start = 1 }},
+	uncheckedReplica: {change: func(s *scene) { s.Checked = nil }},
+	epochsMissing:    {change: func(s *scene) { s.hasLog(420); s.write(s.dirs[0]+"/orders-0/00000000000000000420.index", nil) }},
+	diverged:         {change: func(s *scene) { s.hasLog(120) }},
+	unreadableLog:    {change: (*scene).hasOnlyAFutureLog},
+	shortReplica:     {change: (*scene).hasShortLastBroker},
+	divergedReplica:  {change: (*scene).hasLedTooEarly},
+	leaderBehind:     {change: (*scene).followsLeader},
+
+	longerReplica:   {func(s *scene) { s.down[2] = false }, true},
+	uncleanElection: {func(s *scene) { s.configs["unclean.leader.election.enable"] = "true" }, true},
+	unknownReplica:  {func(s *scene) { s.down[2] = false; failsWith(s, "orders", kerr.NotLeaderForPartition.Code) }, true},
+	metadataOffline: {func(s *scene) { s.metadataLog().leader = -1 }, true},
+	metadataDenied:  {func(s *scene) { failsWith(s, codec.RemoteLogMetadata, kerr.TopicAuthorizationFailed.Code) }, true},
+	metadataStalled: {func(s *scene) { failsWith(s, codec.RemoteLogMetadata, kerr.OffsetNotAvailable.Code) }, true},
+	noConfig: {func(s *scene) {
+		on(s, func(_ int32, _ kmsg.Request, r *kmsg.DescribeConfigsResponse) {
+			r.Resources[0].ErrorCode = kerr.UnknownServerError.Code
+		})
+	}, true},
+}
+
+func hasStep(steps []next.Step, do next.Verb) bool {
+	return slices.ContainsFunc(steps, func(s next.Step) bool { return s.Do == do })
+}
+
+func TestNoHoldWaitsForWhatItPrevents(t *testing.T) {
+	for why, c := range holds {
+		t.Run(string(why), func(t *testing.T) {
+			t.Parallel()
+			s, _, _ := lostScene(t)
+			s.isVoter()
+			c.change(s)
+
+			_, out := s.run(t.Context())
+			res := s.lastResult()
+			if !res.HeldBack || res.Recovery[0].Reason != why {
+				t.Fatalf("the scene has another hold:\n%s", out)
+			}
+			if hasStep(res.Next, next.Controller) != c.needsQuorum {
+				t.Errorf("want a start as a controller only: %t\n%s", c.needsQuorum, out)
+			}
+			if len(res.Next) == 1 && len(res.Next[0].Flags) == 0 {
+				t.Errorf("the only step is to run the command again:\n%s", out)
+			}
+			for _, step := range res.Next {
+				if step.Do == next.Stop && slices.Contains(step.Nodes, 1) {
+					t.Errorf("a step stops the last broker:\n%s", out)
+				}
+			}
+			if !res.Latched {
+				return
+			}
+
+			s.isUnreachable()
+			_, out = s.run(t.Context())
+			if res = s.lastResult(); !hasStep(res.Next, next.Controller) || res.Undo == nil {
+				t.Errorf("without a broker, the steps do not lead to a quorum:\n%s", out)
+			}
+			s.AcceptLoss = []string{"*"}
+			if _, out = s.run(t.Context()); s.latches() > 0 {
+				t.Errorf("the flag has left the latch:\n%s", out)
+			}
+		})
+	}
+}
+
+func TestEachChoiceEndsItsHold(t *testing.T) {
+	scenes := map[string]func(*scene){
+		"a short log and its future": func(s *scene) { s.hasShortLog(); s.hasOnlyAFutureLog() },
+		"no remote storage":          func(s *scene) { s.configs["remote.storage.enable"] = "false" },
+		"a log on two disks": func(s *scene) {
+			s.hasShortLog()
+			s.dirs = append(s.dirs, s.tb.TempDir())
+			kit.Must(s.tb, os.CopyFS(s.dirs[1], os.DirFS(s.dirs[0])))
+		},
+		"a follower and its future": func(s *scene) { s.followsLeader(); s.hasOnlyAFutureLog() },
+	}
+	for _, why := range []reason{metadataCut, epochsMissing, diverged, unreadableLog, shortReplica, leaderBehind} {
+		scenes[string(why)] = holds[why].change
+	}
+
+	for name, change := range scenes {
+		for _, flag := range []string{"--discard-local=orders:0", "--accept-loss=orders:0"} {
+			t.Run(name+flag, func(t *testing.T) {
+				t.Parallel()
+				s, _, _ := lostScene(t)
+				change(s)
+				logs, _ := filepath.Glob(s.dirs[0] + "/orders-0*/*.log")
+				_, out := s.run(t.Context())
+				isOffered := slices.ContainsFunc(s.lastResult().Next, func(s next.Step) bool { return slices.Contains(s.Flags, flag) })
+				switch discards := strings.HasPrefix(flag, "--discard"); {
+				case discards && len(logs) == 0:
+					return
+				case !isOffered:
+					t.Fatalf("%s is not offered:\n%s", flag, out)
+				case discards:
+					s.DiscardLocal = []string{"orders:0"}
+				default:
+					s.AcceptLoss = []string{"orders:0"}
+				}
+
+				if code, out := s.run(t.Context()); code != 0 || s.latches() > 0 {
+					t.Fatalf("got exit code %d:\n%s", code, out)
+				}
+				kept, _ := filepath.Glob(s.dirs[0] + "/tiergate-kept-*/*/orders-0*/*.log")
+				future, _ := filepath.Glob(s.dirs[0] + "/*-future")
+				if len(s.DiscardLocal) > 0 && (len(kept) != len(logs) || len(future) > 0) {
+					t.Errorf("of %v, the run has kept %v, and left %v to Kafka", logs, kept, future)
+				}
+			})
+		}
+	}
+}
+
+func TestAnEarlyLeaderTruncatesOthersOnlyWithConsent(t *testing.T) {
+	const log = ": 99 0"
+	s, _, _ := lostScene(t)
+	s.hasLedTooEarly()
+	s.expect(t.Context(), 2, "copy the directories of orders-0 on node 2", log)
+
+	s.JSON = false
+	s.DiscardLocal = []string{"orders:0"}
+	s.expect(t.Context(), 2, "NOT MOVED ASIDE", log)
+
+	s.AcceptLoss = []string{"orders:0"}
+	s.expect(t.Context(), 0, "Start the broker.", log)
+}
+
+func TestOnlyOneWipedVoterIsToStart(t *testing.T) {
+	s, _, _ := lostScene(t)
+	s.hasController(clusterNoQuorum, combined)
+	s.expect(t.Context(), 0, "START ONLY ONE NODE WITH A NEW DISK", atX)
+
+	// Now the other silent voter has the lower id.
+	s.properties = strings.Replace(s.properties, ",9@", ",2@", 1)
+	s.expect(t.Context(), 0, "Run this command on node 2", atX)
+	if got := verbsOf(s.lastResult().Next); got != "format prepare again after" {
+		t.Errorf("got the steps %s", got)
+	}
+
+	s.write(s.dirs[0]+"/__cluster_metadata-0/00000000000000000000.log", nil)
+	s.expect(t.Context(), 0, `"do":"start"`, atX)
+}
+
+func TestNoOKForADiskThatTheClusterDoesNotKnow(t *testing.T) {
+	const warning = "KNOWS NONE OF THE TOPICS"
+	for name, c := range map[string]struct {
+		change func(*scene)
+		warns  bool
+	}{
+		"an empty cluster":            {func(s *scene) { clear(s.logs) }, true},
+		"the topic was created again": {func(s *scene) { s.topicID[1] = 1 }, true},
+		"the cluster is as it was":    {func(*scene) {}, false},
+		"the replica has moved":       {func(s *scene) { s.replicas = []int32{1, 2} }, false},
+		"another topic was deleted":   {func(s *scene) { s.write(s.dirs[0]+"/gone-0/partition.metadata", nil) }, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newScene(t)
+			s.JSON = false
+			s.isFormatted()
+			s.hasLog(120)
+			s.write(s.dirs[0]+"/__cluster_metadata-0/00000000000000000000.log", nil)
+			s.hasController(clusterExists, combined)
+			c.change(s)
+
+			code, out := s.run(t.Context())
+			if strings.Contains(out, warning) != c.warns || strings.Contains(out, "Nothing to do") == c.warns || (code == 2) != c.warns {
+				t.Errorf("got exit code %d:\n%s", code, out)
+			}
+
+			s.inPod()
+			code, _ = s.run(t.Context())
+			message, _ := os.ReadFile(s.TerminationLog)
+			if code != 0 || strings.HasPrefix(string(message), "OK") == c.warns || strings.Contains(string(message), warning) != c.warns {
+				t.Errorf("in a pod, got exit code %d:\n%s", code, message)
+			}
+		})
+	}
+}
+
+// The broker has died with the quorum, so node 1 still follows it, and refuses the requests for a leader.
+func TestAnIntactVoterBringsTheQuorumBack(t *testing.T) {
+	s, _, _ := lostScene(t)
+	s.isLatchedVoter()
+	s.followsLeader()
+	s.isDeadButListed()
+	s.isr = []int32{self, 1}
+
+	s.expect(t.Context(), 0, `"do":"start"`, "400: 1 50, 4 200")
+	if s.latches() > 0 {
+		t.Error("the latch has stayed")
+	}
+}
+
+func TestAVoterElectsWithoutAStop(t *testing.T) {
+	s, _, _ := lostScene(t)
+	s.hasController(clusterExists, combined)
+	s.hasShortReplicaInFront()
+	s.expect(t.Context(), 2, `"flags":["--elect"]`, "")
+	if steps := s.lastResult().Next; hasStep(steps, next.Stop) {
+		t.Errorf("a step may end the quorum: %+v", steps)
+	}
+
+	s.Elect = true
+	if code, out := s.run(t.Context()); code != 0 || s.leader != 2 {
+		t.Errorf("got exit code %d and the leader %d:\n%s", code, s.leader, out)
+	}
+}
+
+// Two of three disks are lost, and the operator has formatted this one with the voter's directory id.
+func TestAFormattedVoterOfADynamicQuorumStartsAsAController(t *testing.T) {
+	s, _, _ := lostScene(t)
+	q := s.hasDynamicQuorum(combined, 1)
+	q.update(func() { q.leader = -1 })
+	s.properties += "listeners=C://127.0.0.1:3\n"
+	s.hasDirectoryID(oldID)
+	holds[uncleanElection].change(s)
+	s.expect(t.Context(), 2, "--override process.roles=controller --override listeners=C://127.0.0.1:3\n", "")
+}
+
+func verbsOf(steps []next.Step) string {
+	var verbs []string
+	for _, s := range steps {
+		verbs = append(verbs, string(s.Do))
+	}
+	return strings.Join(verbs, " ")
+}
+
+// Once the stopped brokers are fenced, Kafka would elect the running replica, whatever the hold is for.
+func TestUncleanElectionsAreOffBeforeTheBrokersAreFenced(t *testing.T) {
+	for why, want := range map[reason]string{
+		uncleanElection: "controller run wait stop again after",
+		metadataDenied:  "controller run wait fix stop again after",
+	} {
+		s, _, _ := lostScene(t)
+		s.isVoter()
+		holds[uncleanElection].change(s)
+		holds[why].change(s)
+		_, out := s.run(t.Context())
+		steps := s.lastResult().Next
+		if verbsOf(steps) != want || !strings.HasSuffix(steps[1].Command, "unclean.leader.election.enable=false") {
+			t.Errorf("%s: want the steps %s:\n%s", why, want, out)
+		}
+	}
+}
+
+func TestANewDataDiskIsFormattedBeforeTheControllerStarts(t *testing.T) {
+	s, _, _ := lostScene(t)
+	s.isVoter()
+	s.dirs = append(s.dirs, t.TempDir())
+	holds[longerReplica].change(s)
+	for _, want := range []string{"format controller wait run stop again", "format controller fix stop again"} {
+		_, out := s.run(t.Context())
+		if steps := s.lastResult().Next; verbsOf(steps) != want || !strings.Contains(steps[0].Command, " --ignore-formatted --cluster-id=ours ") {
+			t.Errorf("want the steps %s:\n%s", want, out)
+		}
+		s.isUnreachable()
+	}
+}

@@ -1,0 +1,51 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package replicas
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"tiergate/cmd/tiergate/terminal"
+	"tiergate/codec"
+	"tiergate/internal/number"
+	"tiergate/upstream/survey"
+)
+
+// progressEvery is the time before the first line of progress, and between two lines.
+const progressEvery = 3 * time.Second
+
+// showProgress prints the latest progress again and again, so that storage which does not respond cannot keep the command
+// silent. No line is printed after stop has returned.
+func showProgress(ctx context.Context, w io.Writer) (update func(survey.Progress), stop func()) {
+	var latest atomic.Pointer[survey.Progress]
+	var printer sync.WaitGroup
+	ctx, cancel := context.WithCancel(ctx)
+	began := time.Now()
+	printer.Go(func() {
+		_ = terminal.Watch(ctx, progressEvery, func() error {
+			if p := latest.Load(); p != nil && time.Since(began) >= progressEvery {
+				fmt.Fprintln(w, progressText(*p))
+			}
+			return nil
+		})
+	})
+	stop = func() {
+		cancel()
+		printer.Wait()
+	}
+	return func(p survey.Progress) { latest.Store(&p) }, stop
+}
+
+func progressText(p survey.Progress) string {
+	done, total := number.Grouped(p.Done), number.Grouped(p.Total)
+	if p.Step == survey.ReadingMetadata {
+		return fmt.Sprintf("Reading %s: %s of %s records.", codec.RemoteLogMetadata, done, total)
+	}
+	return fmt.Sprintf("Reading remote storage: %s of %s replicas have delivered their records.", done, total)
+}

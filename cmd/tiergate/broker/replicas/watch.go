@@ -1,0 +1,49 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package replicas
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"tiergate/cmd/tiergate/inspect/bootstrap"
+	"tiergate/cmd/tiergate/terminal"
+	"tiergate/upstream/survey"
+)
+
+// recheckEvery is how long --watch keeps its verdicts about remote logs. A check reads the whole metadata topic.
+const recheckEvery = 5 * time.Minute
+
+// watch prints a table again and again until ctx ends. A failure is printed in its place.
+func (c *Options) watch(ctx context.Context, client *bootstrap.Client, w, stderr io.Writer) error {
+	var earlier []*survey.Partition
+	var checked time.Time
+	return terminal.Watch(ctx, c.Every, func() error {
+		if len(earlier) == 0 || time.Since(checked) >= recheckEvery {
+			earlier = nil
+			checked = time.Now()
+		}
+		found, err := c.request(ctx, client, earlier, nil)
+		if err == nil {
+			earlier = found.partitions
+			found.checkedAt = checked
+		}
+		size := terminal.SizeOf(w)
+		switch {
+		case ctx.Err() != nil:
+			return nil
+		case c.JSON && err != nil:
+			_, err = fmt.Fprintln(stderr, err)
+		case c.JSON:
+			err = found.printJSON(w, stderr)
+		case err != nil:
+			_, err = fmt.Fprint(w, size.Clear()+size.Wrap(terminal.WatchHead(c.Every)+err.Error()))
+		default:
+			_, err = fmt.Fprint(w, size.Clear()+found.screen(size.Wrap(terminal.WatchHead(c.Every)), size))
+		}
+		return err
+	})
+}

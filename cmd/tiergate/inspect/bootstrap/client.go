@@ -1,0 +1,267 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+// Package bootstrap connects to a cluster with only the flags of a command, without a configuration file. It also
+// generates a configuration that fits the cluster.
+package bootstrap
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
+
+	"tiergate/cmd/tiergate/server/clusters"
+	"tiergate/config"
+	"tiergate/internal/input/parse"
+	"tiergate/internal/input/tlsgroup"
+	"tiergate/internal/program"
+	"tiergate/internal/tcp"
+	"tiergate/upstream/firstbyte"
+	"tiergate/upstream/login"
+	"tiergate/upstream/login/lockout"
+	"tiergate/upstream/lookup"
+)
+
+const (
+	// dialTime bounds a connection with its TLS handshake, as in kgo.
+	dialTime = 10 * time.Second
+	// minReadTime is the least time allowed for reading the files that the flags name, even if the command's timeout is
+	// shorter.
+	minReadTime = time.Second
+)
+
+// Client is a Kafka client for the brokers of a command line.
+type Client struct {
+	*kgo.Client
+	servers   []string
+	flags     login.Flags
+	login     login.Login
+	connectTo config.ConnectTo
+	// Note says which keys of a properties file are ignored, or is empty.
+	Note string
+
+	// responded is set once any broker has sent a frame.
+	responded atomic.Bool
+	brokers   brokers
+	refused   sync.Map // the last error of each address that could not be dialed
+	// onlyAsJava records that a broker's certificate has the host name in a form that Java accepts and a configuration
+	// does not.
+	onlyAsJava atomic.Bool
+}
+
+// Options are the name of a client, and how long its command may take.
+type Options struct {
+	ClientID, Software string
+	Timeout            time.Duration
+	Forwards           Forwards
+}
+
+// Open returns a client that has not connected yet. The caller closes it. It reads the files of the
+// flags until ctx ends, or for o.Timeout.
+func Open(ctx context.Context, servers []string, flags login.Flags, o Options) (_ *Client, err error) {
+	c := &Client{flags: flags}
+	if c.servers, err = parse.Brokers(servers...); err != nil {
+		return nil, &program.Exit{Code: program.ExitUsage, Err: fmt.Errorf("--bootstrap-servers: %w", err)}
+	}
+	if len(c.servers) > 1 {
+		c.brokers.silentFor = o.Timeout / 2
+	}
+	if c.connectTo, err = o.Forwards.Mapping(); err != nil {
+		return nil, err
+	}
+	reading, cancel := context.WithTimeout(ctx, max(o.Timeout, minReadTime))
+	defer cancel()
+	opts, err := program.Read(reading, func() (_ []kgo.Opt, err error) {
+		if c.login, c.Note, err = flags.Login(); err != nil {
+			return nil, err
+		}
+		return c.loginOptions(ctx)
+	})
+	if err != nil {
+		return nil, err
+	}
+	c.Client, err = kgo.NewClient(append(opts,
+		kgo.SeedBrokers(c.servers...),
+		kgo.ClientID(o.ClientID),
+		kgo.SoftwareNameAndVersion("tiergate", o.Software),
+		kgo.DisableClientMetrics(),
+		kgo.WithHooks(c),
+		kgo.RetryTimeout(o.Timeout/2),
+		// A bootstrap server that does not respond must leave time for the next one.
+		kgo.RequestTimeoutOverhead(min(max(o.Timeout/4, time.Second), 10*time.Second)),
+	)...)
+	return c, err
+}
+
+// loginOptions returns the options for TLS and SASL. A command that continues after errors, such as
+// offsets --watch, must not send a refused secret in every round.
+func (c *Client) loginOptions(ctx context.Context) ([]kgo.Opt, error) {
+	if c.login.SASL == nil {
+		return []kgo.Opt{kgo.Dialer(c.dial)}, nil
+	}
+	first, err := c.login.SASL.Authenticator()
+	if err != nil {
+		return nil, err
+	}
+	guard := lockout.NewGuard(context.WithoutCancel(ctx), first.(lockout.Mechanism), c.servers, lockout.Events{})
+	mechanism, err := guard.NewMechanism(c.login.SASL.Authenticator)
+	if err != nil {
+		return nil, err
+	}
+	guarded := func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := c.dial(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		return guard.Dialed(conn, address), nil
+	}
+	return []kgo.Opt{kgo.Dialer(guarded), kgo.SASL(mechanism)}, nil
+}
+
+// dial returns a connection for Kafka's frames.
+func (c *Client) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	dial := c.dialTCP
+	if c.login.TLS != nil {
+		dial = c.dialTLS
+	}
+	conn, err := dial(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+	return firstbyte.Watch(ctx, conn), nil
+}
+
+// dialTCP follows --connect-to, and treats a forwarder without a broker like a port that refuses.
+func (c *Client) dialTCP(ctx context.Context, network, address string) (net.Conn, error) {
+	if err := c.brokers.refusal(ctx, address); err != nil {
+		return nil, err
+	}
+	// If packets are dropped, a request can end before its dial does.
+	c.refused.Store(address, &net.OpError{Op: "dial", Net: network, Err: os.ErrDeadlineExceeded})
+	conn, err := (&net.Dialer{Timeout: dialTime}).DialContext(ctx, network, c.connectTo.Lookup(address))
+	if errors.As(err, new(*net.DNSError)) && !slices.Contains(c.servers, address) {
+		return nil, fmt.Errorf("%w; %s", err, c.connectToRemedy(address))
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	c.refused.Delete(address)
+	return c.unconfirmed(conn), nil
+}
+
+// unconfirmed makes a close without a response count like a refused dial.
+func (c *Client) unconfirmed(conn net.Conn) net.Conn {
+	refused := func(err error) error {
+		if !c.responded.Load() && c.login.TLS == nil { // For the opposite mistake, see wrongProtocol.
+			err = fmt.Errorf("%w; if the broker is running, it may require TLS (%s)", err, c.flags.Names().TLS)
+		}
+		return fmt.Errorf("%w; if this is a port of tiergate, its log has the cause", err)
+	}
+	return &tcp.Unconfirmed{Conn: conn, Confirmed: func() { c.responded.Store(true) }, Refused: refused}
+}
+
+// dialTLS checks the broker's name as Java does.
+func (c *Client) dialTLS(ctx context.Context, network, address string) (net.Conn, error) {
+	deadline := time.Now().Add(dialTime)
+	conn, err := c.dialTCP(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+
+	host, _, _ := net.SplitHostPort(address)
+	secured := tls.Client(conn, c.login.TLS.ConfigFor(host))
+	// kgo tries another broker after the timeout of a read, but not after that of a context.
+	_ = conn.SetDeadline(deadline) // If it fails, so does the handshake.
+	defer func() { _ = conn.SetDeadline(time.Time{}) }()
+	if err := secured.HandshakeContext(ctx); err != nil {
+		_ = conn.Close()
+		if errors.Is(err, tcp.ErrClosedAtOnce) || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, context.DeadlineExceeded) {
+			err = fmt.Errorf("%w%s", err, tlsgroup.Hint(c.flags.Names().Groups))
+		}
+		return nil, err
+	}
+	verifiesHost := !c.login.TLS.AnyHost && !c.login.TLS.Insecure
+	if verifiesHost && secured.ConnectionState().PeerCertificates[0].VerifyHostname(host) != nil {
+		c.onlyAsJava.Store(true)
+	}
+	// A forwarder that ends TLS finds out only now that its broker is down.
+	return c.unconfirmed(secured), nil
+}
+
+// OnBrokerConnect implements kgo.HookBrokerConnect.
+func (c *Client) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
+	address := net.JoinHostPort(broker.Host, strconv.Itoa(int(broker.Port)))
+	c.refused.Store(address, err)
+	c.brokers.noteTimeout(address, err)
+}
+
+// Explain puts the error of a request into plain words. The Kafka client returns only the error of its last attempt, so
+// Explain adds the errors of the other bootstrap servers, and of an advertised address that cannot be dialed.
+func (c *Client) Explain(err error) error {
+	explainer := login.Explainer{
+		Names: c.flags.Names(), Plaintext: c.login.TLS == nil,
+		SASL: c.login.SASL, TLS: clusters.ExplainTLSAs(c.flags.Names()),
+	}
+	cause := c.controllerPort(err)
+	if cause == nil {
+		cause = cmp.Or(c.wrongProtocol(err), explainer.Explain(err), err)
+	}
+	all := fmt.Errorf("%s: %w%s", strings.Join(c.servers, ","), cause, c.forwardRemedy(err))
+	for _, server := range c.servers {
+		last, _ := c.refused.Load(server)
+		if refused, ok := last.(error); ok && len(c.servers) > 1 {
+			all = fmt.Errorf("%w\n%s: %w", all, server, cmp.Or(explainer.Explain(refused), refused))
+		}
+	}
+	if advertised := c.anyUnreachable(); advertised != nil && (isDial(err) || errors.Is(err, context.DeadlineExceeded)) {
+		all = fmt.Errorf("%w\n%w", all, advertised)
+	}
+	return all
+}
+
+// controllerPort explains a connection that a controller has closed. It returns nil for other errors.
+func (c *Client) controllerPort(err error) error {
+	if !tcp.ClosedByPeer(err) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), probeTime)
+	defer cancel()
+	for i, broker := range c.SeedBrokers() {
+		if err := lookup.NotController(ctx, broker, c.servers[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Versions returns the API versions of a broker.
+func (c *Client) Versions(ctx context.Context, nodeID int32) (*kversion.Versions, error) {
+	req := kmsg.NewPtrApiVersionsRequest()
+	software := c.OptValues(kgo.SoftwareNameAndVersion)
+	req.ClientSoftwareName = fmt.Sprint(software[0])
+	req.ClientSoftwareVersion = fmt.Sprint(software[1])
+	resp, err := req.RequestWith(ctx, lookup.Reconnecting{Requestor: c.Broker(int(nodeID))})
+	if err == nil {
+		err = kerr.ErrorForCode(resp.ErrorCode)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return kversion.FromApiVersionsResponse(resp), nil
+}

@@ -1,0 +1,252 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package bootstrap
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+
+	"tiergate/cmd/tiergate/server/clusters"
+	"tiergate/config"
+	"tiergate/config/loginconfig"
+	"tiergate/internal/input/parse"
+	"tiergate/internal/input/strictyaml"
+	"tiergate/internal/program"
+	"tiergate/upstream/login"
+)
+
+// Ports are the flags that say where a generated configuration listens, and what its clients get there. All ports are on loopback.
+type Ports struct {
+	Port  uint16 `placeholder:"PORT" help:"Port on 127.0.0.1 that clients connect to. The brokers' ports follow it. Default: 9192."`
+	Admin string `placeholder:"HOST:PORT" help:"Address of the admin port (admin.address). Default: 127.0.0.1:9644."`
+
+	loginconfig.Sharing `embed:""`
+}
+
+func (p Ports) bootstrap() int { return int(cmp.Or(p.Port, defaultPort)) }
+
+func (p Ports) admin() string { return cmp.Or(p.Admin, config.Defaults().Admin.Address.String()) }
+
+const (
+	defaultPort = 9192
+	// spareNodes is the number of extra ports that a range reserves for brokers that are added later.
+	spareNodes = 5
+)
+
+// OtherPorts is the remedy for a port that is taken.
+const OtherPorts = "choose other ports with both --port and --admin, e.g. --port 9292 --admin 127.0.0.1:9645"
+
+// Init returns the text of a configuration file. It names files and variables, never a secret.
+func (c *Cluster) Init(at Ports) (string, error) {
+	if err := loginconfig.Check(c.login); err != nil {
+		return "", err
+	}
+	if _, err := c.parse(at, ""); err != nil { // the files of the login may be those of another machine
+		return "", err
+	}
+	return c.text(at, c.loginKeys(at))
+}
+
+// loginKeys returns the keys of upstream for the login.
+func (c *Cluster) loginKeys(at Ports) string {
+	keys := at.Apply(c.login, loginconfig.Translate(c.login, c.flags).YAML)
+	if s := c.login.SASL; c.login.TLS == nil && s != nil && (s.Mechanism == login.Plain || s.Mechanism == login.OAuthBearer) {
+		return "  tls: false # this port of the brokers has no TLS, so the secret of sasl is sent unencrypted\n" + keys
+	}
+	return keys
+}
+
+// InitNotes say what the user must do before the file of Init works.
+func (c *Cluster) InitNotes(at Ports) []string {
+	notes := loginconfig.Translate(c.login, c.flags).ToDo
+	if at.Undecided(c.login) {
+		notes = append(notes, "choose share_identity or client_identity in upstream.tls, as the comments there explain; "+
+			"--share-identity writes the former")
+	}
+	if c.onlyAsJava {
+		notes = append(notes, "give the brokers' certificates their host names as subject alternative names, "+
+			"which a configuration requires, or set upstream.tls.skip_hostname_verification")
+	}
+	return notes
+}
+
+// Config returns the configuration whose text Init returns. If the login has settings that a configuration cannot
+// express, Config also returns the login.
+func (c *Cluster) Config(at Ports) (cfg *config.Config, beside login.Login, err error) {
+	if at.Undecided(c.login) {
+		return nil, beside, fmt.Errorf("%w. To let each client keep its own identity instead, "+
+			`run "tiergate init" with the same flags, and choose client_identity in its file`, loginconfig.ErrUndecided)
+	}
+	if c.flags.CommandConfig != "" || len(c.InitNotes(at)) > 0 {
+		beside = c.login
+	}
+	cfg, err = c.config(at, beside)
+	return cfg, beside, err
+}
+
+func (c *Cluster) config(at Ports, beside login.Login) (*config.Config, error) {
+	if beside != (login.Login{}) {
+		return c.parse(at, "")
+	}
+	return c.parse(at, c.loginKeys(at))
+}
+
+// withoutPorts is Config without listeners and admin port.
+func (c *Cluster) withoutPorts(at Ports) (*config.Config, login.Login, error) {
+	at.ShareIdentity = true // No client will connect.
+	elsewhere := *c
+	elsewhere.servers = []string{"broker.invalid:9092"} // a configuration refuses brokers at its own ports
+	cfg, beside, err := elsewhere.Config(at)
+	if err != nil {
+		return nil, beside, err
+	}
+	cfg.Listeners = nil
+	cfg.Admin.Address.Port = 0
+	cfg.Upstream.BootstrapServers = nil
+	for _, server := range c.servers {
+		host, port, _ := parse.Address(server) // Open has checked it
+		cfg.Upstream.BootstrapServers = append(cfg.Upstream.BootstrapServers, config.HostPort{Host: host, Port: port})
+	}
+	return cfg, beside, nil
+}
+
+// Insecure describes the insecure settings of Login, which the configuration does not show.
+func (l Loaded) Insecure() []string {
+	of, as := l.All()[0], l.Login
+	if as == (login.Login{}) {
+		return nil
+	}
+	if as.TLS != nil {
+		of.Upstream.TLS = &config.UpstreamTLS{InsecureSkipVerify: as.TLS.Insecure}
+	}
+	if as.SASL != nil {
+		of.Upstream.SASL = &config.SASL{Mechanism: config.SASLMechanism(as.SASL.Mechanism)}
+	}
+	return clusters.Insecure(of)
+}
+
+func (c *Cluster) parse(at Ports, login string) (*config.Config, error) {
+	text, err := c.text(at, login)
+	if err != nil {
+		return nil, err
+	}
+	cfg, err := config.Parse("the configuration of the flags", []byte(text))
+	if err != nil && strings.Contains(err.Error(), "tiergate itself listens there") {
+		return nil, fmt.Errorf("the new tiergate would listen on a port of --bootstrap-servers %s: name the brokers, or %s",
+			strings.Join(c.servers, ","), OtherPorts)
+	}
+	return cfg, err
+}
+
+func (c *Cluster) text(at Ports, login string) (string, error) {
+	ports, err := c.nodePorts(at)
+	if err != nil {
+		return "", err
+	}
+	text := fmt.Sprintf(`# For a cluster of %s. Next: tiergate check FILE, then tiergate serve FILE.
+upstream:
+  bootstrap_servers: %s
+%slisteners:
+  # For clients on other machines, listen on 0.0.0.0 and advertise a name of this machine.
+%s  - name: clients
+    bootstrap: "127.0.0.1:%d"
+%s`, program.Count(len(c.nodes), "broker"), list(slices.Concat(c.servers, c.spareServers)), loginconfig.ConnectToKeys(c.connectTo)+login,
+		c.listenerComment(), at.bootstrap(), nodeKeys(ports))
+	return text + fmt.Sprintf("admin:\n  address: %s\n", strictyaml.Quote(at.admin())) + c.featureKeys, nil
+}
+
+// listenerComment returns a comment on the settings that clients need at the listener, if these differ from what they
+// need at the brokers.
+func (c *Cluster) listenerComment() string {
+	switch {
+	case c.login.TLS == nil:
+		return ""
+	case c.login.SASL == nil:
+		return "  # Without a tls block here, clients need security.protocol=PLAINTEXT.\n"
+	}
+	return "  # Without a tls block here, clients need security.protocol=SASL_PLAINTEXT, and their own SASL.\n"
+}
+
+// nodePorts gives each node id a port after the bootstrap port. If the ids are close together, the ports are a range
+// with room for more nodes. Kept ports stay with their nodes, also with those that are down, and new nodes follow them.
+func (c *Cluster) nodePorts(at Ports) (map[int32]int, error) {
+	_, adminPort, err := parse.Address(at.admin())
+	if err != nil {
+		return nil, &program.Exit{Code: program.ExitUsage, Err: fmt.Errorf("--admin: %w", err)}
+	}
+
+	ids, last := c.nodes, at.bootstrap()
+	if len(c.keptPorts) == 0 {
+		ids = c.withSpareNodes(last+1, int(adminPort))
+	}
+	ports := map[int32]int{}
+	for id, port := range c.keptPorts {
+		ports[id] = port
+		last = max(last, port)
+	}
+	for _, id := range ids {
+		if _, kept := ports[id]; kept {
+			continue
+		}
+		last++
+		if last == int(adminPort) {
+			last++
+		}
+		ports[id] = last
+	}
+	if last > math.MaxUint16 {
+		return nil, fmt.Errorf("the ports for %s would end above 65535: use a lower --port", program.Count(len(c.nodes), "broker"))
+	}
+	return ports, nil
+}
+
+// withSpareNodes returns consecutive ids that include the nodes, for a range that begins at the port first. It returns
+// only the nodes if they are far apart, or if the range would include the admin port.
+func (c *Cluster) withSpareNodes(first, admin int) []int32 {
+	least, most := int(c.nodes[0]), min(int(c.nodes[len(c.nodes)-1])+spareNodes, math.MaxInt32)
+	if least < spareNodes {
+		least = 0 // a first broker may be down
+	}
+	farApart := most-least >= 2*len(c.nodes)+2*spareNodes
+	hasAdmin := first <= admin && admin <= first+most-least
+	if farApart || hasAdmin {
+		return c.nodes
+	}
+
+	var ids []int32
+	for id := least; id <= most; id++ {
+		ids = append(ids, int32(id))
+	}
+	return ids
+}
+
+// nodeKeys returns the YAML keys for the ports: a range if both the ids and their ports are consecutive, or else a list.
+func nodeKeys(ports map[int32]int) string {
+	ids := slices.Sorted(maps.Keys(ports))
+	least, most := ids[0], ids[len(ids)-1]
+	isRange := true
+	listed := "    node_addresses:\n"
+	for i, id := range ids {
+		isRange = isRange && int(id-least) == i && ports[id]-ports[least] == i
+		listed += fmt.Sprintf("      %d: \"127.0.0.1:%d\"\n", id, ports[id])
+	}
+	if !isRange {
+		return listed
+	}
+	return fmt.Sprintf(
+		"    nodes: \"127.0.0.1:%d-%d\" # for the node ids %d to %d\n    first_node_id: %[3]d\n    advertised_host: 127.0.0.1\n",
+		ports[least], ports[most], least, most)
+}
+
+func list(texts []string) string {
+	quoted := make([]string, len(texts))
+	for i, text := range texts {
+		quoted[i] = strictyaml.Quote(text)
+	}
+	return "[" + strings.Join(quoted, ", ") + "]"
+}

@@ -1,0 +1,77 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package bootstrap
+
+import (
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+
+	"tiergate/config/loginconfig"
+)
+
+// Forwards is the flag for upstream.connect_to.
+type Forwards = loginconfig.Forwards
+
+// dialFailure returns why the last dial of an address has failed, or nil.
+func (c *Client) dialFailure(address string) error {
+	last, _ := c.refused.Load(address)
+	err, _ := last.(error)
+	if failed, ok := errors.AsType[*net.OpError](err); ok && failed.Op == "dial" {
+		return failed.Err
+	}
+	return nil
+}
+
+// Unreachable returns an error with the remedy if the last dial of an advertised address has failed, and otherwise nil.
+func (c *Client) Unreachable(address string) error {
+	err := c.dialFailure(address)
+	if err == nil || slices.Contains(c.servers, address) {
+		return nil
+	}
+	return fmt.Errorf("%s: this advertised address cannot be reached (%w); %s", address, err, c.connectToRemedy(address))
+}
+
+// anyUnreachable is Unreachable for any address. One example is enough, and a cluster may have thousands.
+func (c *Client) anyUnreachable() error {
+	for address := range c.refused.Range {
+		if err := c.Unreachable(address.(string)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// connectToRemedy is for an advertised address that cannot be dialed.
+func (c *Client) connectToRemedy(address string) string {
+	if dialed := c.connectTo.Lookup(address); dialed != address {
+		return fmt.Sprintf("--connect-to leads to %s, so check that address and its port forward", dialed)
+	}
+	return fmt.Sprintf("if this machine reaches the broker at another address, add --connect-to %s=HOST:PORT", address)
+}
+
+// forwardRemedy is for a bootstrap server whose certificate is for another host, as it is at the local end of a port
+// forward. The remedy is empty or begins with a semicolon.
+func (c *Client) forwardRemedy(err error) string {
+	wrong, ok := errors.AsType[x509.HostnameError](err)
+	if !ok {
+		return ""
+	}
+	for _, server := range c.servers {
+		if host, _, _ := net.SplitHostPort(server); host != wrong.Host {
+			continue
+		}
+		for from, to := range c.connectTo {
+			if to.String() == server {
+				return fmt.Sprintf("; use -b %v, which --connect-to leads to %v", from, to)
+			}
+		}
+		if isLoopback(server) {
+			return fmt.Sprintf("; if this is a port forward, use the broker's advertised address: -b HOST:PORT --connect-to HOST:PORT=%s", server)
+		}
+	}
+	return ""
+}

@@ -1,0 +1,60 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package check
+
+import (
+	"fmt"
+	"net/netip"
+	"strings"
+	"testing"
+
+	"tiergate/test/kit/fixture"
+	"tiergate/upstream"
+)
+
+// A hazard is a problem, and a choice that the file states is a note.
+func TestHazardsAndChoices(t *testing.T) {
+	t.Setenv("PASSWORD", "p")
+	const plain = ", sasl: {mechanism: PLAIN, username: u, password_env: PASSWORD}"
+	for _, c := range []struct{ server, advertised, upstream, listener, problem, note string }{
+		{server: "kafka", upstream: plain, problem: "the password is sent unencrypted"},
+		{server: "127.0.0.1", advertised: "kafka", upstream: plain, problem: "set upstream.tls: false"},
+		{server: "kafka", upstream: plain + ", tls: false", note: "the password is sent unencrypted"},
+		{server: "127.0.0.1", upstream: plain, note: "the password is sent unencrypted"},
+		{server: "kafka", upstream: plain + ", hosts: {kafka: 127.0.0.1}", note: "the password is sent unencrypted"},
+		{server: "kafka", upstream: strings.Replace(plain, "PLAIN", "SCRAM-SHA-512", 1)},
+		{server: "kafka", upstream: plain + ", tls: {}", listener: ", tls: false", note: `listener "a" send everything unencrypted`},
+		{server: "kafka", upstream: ", tls: {insecure_skip_verify: true}", listener: ", tls: false", note: "certificates are not verified"},
+	} {
+		cfg := fixture.Config(t, fmt.Sprintf("upstream: {bootstrap_servers: [\"%s:9092\"]%s}\n"+
+			`listeners: [{name: a, bootstrap: "0.0.0.0:1", nodes: "0.0.0.0:2-3", advertised_host: h%s}]`, c.server, c.upstream, c.listener))
+		found := Cluster{cfg: cfg, NamedCluster: cfg.All()[0]}
+		if c.advertised != "" {
+			found.nodes = []upstream.Capability{{Host: c.advertised, Port: 9092}}
+		}
+		wantLine(t, c.upstream, found.accessProblems(), c.problem)
+		wantLine(t, c.upstream, found.accessNotes(), c.note)
+	}
+}
+
+// wantLine wants a line with a text, or no line if the text is empty.
+func wantLine(t *testing.T, name string, lines []string, want string) {
+	t.Helper()
+	if got := strings.Join(lines, "\n"); !strings.Contains(got, want) || (got == "") != (want == "") {
+		t.Errorf("%s: got %q, want %q", name, got, want)
+	}
+}
+
+func TestOnlyAnACLThatAllowsTiergateIsAProblem(t *testing.T) {
+	own, other := netip.MustParseAddr("::1"), netip.MustParseAddr("10.0.0.7")
+	found := judgeHostACLs([]hostACL{
+		{text: "allows own", allows: true, host: netip.MustParseAddr("0:0:0:0:0:0:0:1")}, // as Java prints it
+		{text: "denies own", host: own},
+		{text: "allows other", allows: true, host: other},
+		{text: "denies other", host: other},
+		{text: "allows a name", allows: true},
+	}, []netip.Addr{own})
+	wantLine(t, "problems", found.problems, ": allows own;")
+	wantLine(t, "notes", found.notes, ": allows a name (and 3 more)")
+}

@@ -1,0 +1,136 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package check
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/cmd/tiergate/server/clusters"
+)
+
+// hostACLs are the findings about ACLs that name a host. Brokers see tiergate's address instead of a client's, so such
+// an ACL applies either to all clients of tiergate or to none.
+type hostACLs struct{ problems, notes []string }
+
+// hostACL is an ACL whose host is not the wildcard.
+type hostACL struct {
+	text   string
+	allows bool
+	// host is invalid if the ACL names something other than one IP address.
+	host netip.Addr
+}
+
+// probeHostACLs compares the ACLs with the addresses from which this machine reaches the brokers.
+func (b *Cluster) probeHostACLs(ctx context.Context, of *clusters.Cluster) {
+	if len(of.Listeners) == 0 || b.listErr != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, monitorTime)
+	defer cancel()
+	acls, err := listHostACLs(ctx, of)
+	var own []netip.Addr
+	if len(acls) > 0 {
+		own, err = b.sourceAddresses(ctx, of)
+	}
+
+	const unchecked = "it is unknown whether an ACL for a host applies to all clients of tiergate: "
+	switch {
+	case errors.Is(err, kerr.ClusterAuthorizationFailed):
+		b.hostACLs.notes = []string{unchecked + "grant DESCRIBE on the cluster to the service client, or read the ACLs with kafka-acls.sh --list"}
+	case err != nil:
+		b.hostACLs.notes = []string{unchecked + err.Error()}
+	default:
+		b.hostACLs = judgeHostACLs(acls, own)
+	}
+}
+
+func judgeHostACLs(acls []hostACL, own []netip.Addr) (found hostACLs) {
+	var lent, others []string
+	for _, acl := range acls {
+		if acl.allows && slices.Contains(own, acl.host) {
+			lent = append(lent, acl.text)
+		} else {
+			others = append(others, acl.text)
+		}
+	}
+	if len(lent) > 0 {
+		found.problems = []string{fmt.Sprintf("an ACL allows the address that tiergate connects from, so it applies to clients on any host: %s; "+
+			"delete it, or let tiergate connect from an address that no ACL names, as a sidecar does if it dials the address of its pod",
+			andMore(slices.Sorted(slices.Values(lent))))}
+	}
+	if len(others) > 0 {
+		found.notes = []string{fmt.Sprintf("brokers see tiergate's address instead of a client's, so an ACL for a host cannot tell its clients apart: %s",
+			andMore(slices.Sorted(slices.Values(others))))}
+	}
+	return found
+}
+
+// listHostACLs returns none if the cluster has no authorizer.
+func listHostACLs(ctx context.Context, of *clusters.Cluster) ([]hostACL, error) {
+	req := kmsg.NewPtrDescribeACLsRequest()
+	req.ResourceType = kmsg.ACLResourceTypeAny
+	req.ResourcePatternType = kmsg.ACLResourcePatternTypeAny
+	req.Operation = kmsg.ACLOperationAny
+	req.PermissionType = kmsg.ACLPermissionTypeAny
+	response, err := of.Brokers.Request(ctx, -1, req)
+	if err != nil {
+		return nil, err
+	}
+	resp := response.(*kmsg.DescribeACLsResponse)
+	if resp.ErrorCode == kerr.SecurityDisabled.Code {
+		return nil, nil
+	}
+
+	var acls []hostACL
+	for _, r := range resp.Resources {
+		for _, acl := range r.ACLs {
+			if acl.Host == "*" {
+				continue
+			}
+			host, _ := netip.ParseAddr(acl.Host)
+			text := fmt.Sprintf("%v %s from %s to %v on %s %q",
+				acl.PermissionType, acl.Principal, acl.Host, acl.Operation, strings.ToLower(r.ResourceType.String()), r.ResourceName)
+			acls = append(acls, hostACL{text: text, allows: acl.PermissionType == kmsg.ACLPermissionTypeAllow, host: host})
+		}
+	}
+	return acls, kerr.ErrorForCode(resp.ErrorCode)
+}
+
+// sourceAddresses returns the local addresses of connections to the brokers that sessions use.
+func (b *Cluster) sourceAddresses(ctx context.Context, of *clusters.Cluster) ([]netip.Addr, error) {
+	var brokers []string
+	for _, s := range b.servers {
+		if s.Err == nil {
+			brokers = append(brokers, s.Address)
+		}
+	}
+	for _, c := range b.reachable() {
+		brokers = append(brokers, c.Address())
+	}
+	for address, c := range b.direct {
+		if c.Err == nil {
+			brokers = append(brokers, address)
+		}
+	}
+
+	var own []netip.Addr
+	for _, address := range slices.Compact(slices.Sorted(slices.Values(brokers))) {
+		conn, err := of.Brokers.DialAddress(ctx, address)
+		if err != nil {
+			return nil, err
+		}
+		local, _ := netip.ParseAddrPort(conn.LocalAddr().String())
+		own = append(own, local.Addr().Unmap())
+		_ = conn.Close()
+	}
+	return own, nil
+}

@@ -1,0 +1,106 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package check
+
+import (
+	"encoding/json"
+	"io"
+
+	"tiergate/cmd/tiergate/server/listeners"
+	"tiergate/codec"
+	"tiergate/internal/program"
+	"tiergate/rewrite"
+)
+
+// reportJSON is the output of --json. A list is never null. An unknown value is null.
+type reportJSON struct {
+	OK       bool          `json:"ok"`
+	Clusters []clusterJSON `json:"clusters"`
+	Problems []string      `json:"problems"`
+	Insecure []string      `json:"insecure"`
+	Warnings []string      `json:"warnings"`
+	Notes    []string      `json:"notes"`
+}
+
+type clusterJSON struct {
+	Name        string        `json:"name"`
+	Addresses   []addressJSON `json:"addresses"`
+	Brokers     []brokerJSON  `json:"brokers"`
+	Replication []string      `json:"replication"`
+}
+
+// addressJSON has the keys of the map in a JSON log.
+type addressJSON struct {
+	Listener   string `json:"listener"`
+	Serves     string `json:"serves"`
+	Advertised string `json:"advertised"`
+	Address    string `json:"address"`
+	Broker     string `json:"broker"`
+}
+
+type brokerJSON struct {
+	NodeID        *int32   `json:"node_id"`
+	Address       string   `json:"address"`
+	Rack          string   `json:"rack"`
+	AdvertisedAs  []string `json:"advertised_as"`
+	Kafka         *string  `json:"kafka"`
+	ListOffsets   *int16   `json:"list_offsets_version"`
+	TieredStorage *bool    `json:"tiered_storage"`
+	Support       Support  `json:"earliest_pending_upload"`
+	Why           string   `json:"why"`
+}
+
+// PrintJSON writes the report for programs.
+func (f Report) PrintJSON(w io.Writer) error {
+	all := reportJSON{
+		Clusters: []clusterJSON{}, Problems: printable(f.Problems()),
+		Insecure: printable(f.insecure()), Notes: printable(f.notes()),
+	}
+	all.OK = len(all.Problems) == 0
+	all.Warnings = printable(f.risks())
+	for _, c := range f.Clusters {
+		one := clusterJSON{Name: string(c.Name), Addresses: []addressJSON{}, Brokers: []brokerJSON{}, Replication: []string{}}
+		if !f.bare {
+			one.Replication = printable(c.replicaLines())
+		}
+		for _, r := range listeners.Map(c.NamedCluster, c.known()) {
+			one.Addresses = append(one.Addresses, addressJSON{r.Listener, r.Serves, r.Advertised, r.Listens, program.Printable(r.Broker)})
+		}
+		for _, r := range c.rows() {
+			one.Brokers = append(one.Brokers, r.json(c.EarliestPendingUpload))
+		}
+		all.Clusters = append(all.Clusters, one)
+	}
+	out := json.NewEncoder(w)
+	out.SetIndent("", "  ")
+	return out.Encode(all)
+}
+
+func (r brokerRow) json(mode rewrite.PendingUpload) brokerJSON {
+	by, why := supportOf(r.Capability, mode)
+	b := brokerJSON{
+		Address: program.Printable(r.Address()), Rack: program.Printable(r.Rack),
+		AdvertisedAs: printable(r.advertised), Support: by, Why: program.Printable(why),
+	}
+	if r.NodeID >= 0 {
+		b.NodeID = &r.NodeID
+	}
+	if highest := r.Versions.ListOffsets.Highest; r.Err == nil && highest >= 0 {
+		b.Kafka = new(Release(r.Release, highest))
+		b.ListOffsets = &highest
+	}
+	if r.Err == nil && r.RemoteStorage.Known() {
+		b.TieredStorage = new(r.RemoteStorage == codec.RemoteStorageEnabled)
+	}
+	return b
+}
+
+// printable also escapes the control characters that JSON allows, and that terminals obey.
+func printable(texts []string) []string {
+	list := []string{}
+	for _, text := range texts {
+		list = append(list, program.Printable(text))
+	}
+	return list
+}

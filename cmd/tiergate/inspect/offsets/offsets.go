@@ -1,0 +1,159 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+// Package offsets lists the tiered storage offsets of partitions, and says whether their uploads are late, where, and why.
+// It works as any Kafka client could, and changes nothing in the cluster.
+package offsets
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"tiergate/cmd/tiergate/inspect/bootstrap"
+	"tiergate/cmd/tiergate/shell"
+	"tiergate/cmd/tiergate/terminal"
+	"tiergate/internal/input/parse"
+	"tiergate/internal/program"
+	"tiergate/upstream/denial"
+	"tiergate/upstream/login"
+	"tiergate/upstream/monitor/overdue"
+)
+
+const (
+	defaultTimeout = 30 * time.Second
+	// checkMargin makes a check long enough to watch a closed segment until it is overdue.
+	checkMargin = time.Minute
+	// glanceTime is how long a terminal waits for the verdict below the table.
+	glanceTime = 8 * time.Second
+)
+
+// Options are the flags of `tiergate offsets`.
+type Options struct {
+	BootstrapServers []string      `required:"" short:"b" aliases:"bootstrap-server" placeholder:"HOST:PORT" help:"Brokers, or tiergate's bootstrap address."`
+	Topic            []string      `placeholder:"TOPIC" short:"t" help:"Topics to list, by name or with * and ?; may be repeated. Default: all except internal topics."`
+	JSON             bool          `name:"json" help:"Print one JSON object per line, one line per partition."`
+	Check            bool          `help:"Print only whether uploads are late, and say so with the exit code. This waits for the verdicts and their causes."`
+	Timeout          time.Duration `placeholder:"TIME" help:"Timeout of the whole command (30s); with --watch, of each table. With --check, the default is a minute more than --overdue-after."`
+	Watch            bool          `help:"Keep printing the offsets until Ctrl-C. This adds overdue uploads, sizes in bytes, and the age of the first record that is not uploaded yet."`
+	Every            time.Duration `default:"5s" help:"Time between two tables with --watch, and between two rounds with --check (${default})."`
+	OverdueAfter     time.Duration `placeholder:"TIME" help:"How long a closed segment may be due for upload before its partition is overdue (2m). Raise it if healthy copies take longer."`
+	FetchBudget      budget        `placeholder:"SIZE" help:"Records that may be fetched from each leader in 30 s (8MiB). Raise it if verdicts or ages are missing because batches are large."`
+
+	bootstrap.Forwards `embed:""`
+	login.Flags        `embed:"" group:"Connecting with TLS and SASL"`
+
+	// denied are the topics without DESCRIBE_CONFIGS.
+	denied denial.Topics
+}
+
+// budget is the value of --fetch-budget.
+type budget int64
+
+// UnmarshalText accepts the sizes of the configuration.
+func (b *budget) UnmarshalText(text []byte) error {
+	n, err := parse.Size(string(text))
+	if err != nil || n < overdue.FetchBudget {
+		return fmt.Errorf("invalid size %q: want at least 8MiB, in bytes or with the unit KiB, MiB or GiB", text)
+	}
+	*b = budget(n)
+	return nil
+}
+
+func (c *Options) timeout() time.Duration {
+	switch {
+	case c.Timeout != 0:
+		return c.Timeout
+	case c.Check:
+		return cmp.Or(c.OverdueAfter, overdue.After) + checkMargin
+	}
+	return defaultTimeout
+}
+
+// roundTime is how long a silent broker may hold up a table. A check must have time for several tables.
+func (c *Options) roundTime() time.Duration {
+	if c.Check {
+		return min(c.timeout(), defaultTimeout)
+	}
+	return c.timeout()
+}
+
+func (c *Options) tools() tools {
+	return tools{
+		Kafka:      shell.Kafka{Bootstrap: strings.Join(c.BootstrapServers, ","), CommandConfig: c.CommandConfig},
+		lacksLogin: c.CommandConfig == "" && c.Flags != login.Flags{},
+	}
+}
+
+// List requests the offsets and prints them. software is the version that is sent to brokers.
+func (c *Options) List(ctx context.Context, software string, out, stderr io.Writer) error {
+	client, err := bootstrap.Open(ctx, c.BootstrapServers, c.Flags,
+		bootstrap.Options{ClientID: "tiergate-offsets", Software: software, Timeout: c.roundTime(), Forwards: c.Forwards})
+	if err != nil {
+		return err
+	}
+	if client.Note != "" {
+		fmt.Fprintln(stderr, "note:", program.Printable(client.Note))
+	}
+	defer client.Close()
+	switch {
+	case c.Check:
+		return c.check(ctx, client, out, stderr)
+	case c.Watch:
+		return c.watch(ctx, client, out, stderr)
+	}
+	return c.once(ctx, client, terminal.SizeOf(out), out, stderr)
+}
+
+// once prints one table. A terminal also gets the verdict, which has no effect on the exit code.
+func (c *Options) once(ctx context.Context, client *bootstrap.Client, size terminal.Size, out, stderr io.Writer) error {
+	ctx, cancel := context.WithTimeout(ctx, c.timeout())
+	defer cancel()
+	done := program.Waiting(stderr, func() string { return fmt.Sprintf("the brokers, for up to %v (--timeout)", c.timeout()) })
+	table, err := c.request(ctx, client, c.timeout()/2)
+	done()
+	if err != nil {
+		return err
+	}
+	if c.JSON {
+		err = table.printJSON(out, c.tools())
+	} else {
+		_, err = io.WriteString(out, table.text(table.rows, size))
+	}
+	if err != nil {
+		return err
+	}
+	if !c.JSON && len(table.rows) > 0 {
+		fmt.Fprint(stderr, legend)
+	}
+	fmt.Fprint(stderr, table.notes())
+	if !c.JSON && size != (terminal.Size{}) {
+		rd := c.newJudge(client).addVerdicts(ctx, table, glanceTime)
+		text := "\n" + rd.report(size, c.tools(), withCommands)
+		if rd.waitsFor() != "" {
+			text += "\n" + size.Wrap("To wait for a verdict on every partition, add --check.")
+		}
+		if _, err := io.WriteString(out, text); err != nil {
+			return err
+		}
+	}
+	if !table.incomplete() {
+		return nil
+	}
+	return &program.Exit{Code: program.ExitIncomplete, Err: table.reasons()}
+}
+
+// request returns the table, within the timeout.
+func (c *Options) request(ctx context.Context, client *bootstrap.Client, retryFor time.Duration) (*offsetTable, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.timeout())
+	defer cancel()
+	c.denied.BeginRound(time.Now())
+	table, err := source{client, &c.denied, c.roundTime()}.table(ctx, c.Topic, retryFor)
+	if err != nil {
+		return nil, client.Explain(err)
+	}
+	return table, nil
+}

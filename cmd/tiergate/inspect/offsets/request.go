@@ -1,0 +1,222 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package offsets
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/cmd/tiergate/inspect/bootstrap"
+	"tiergate/codec"
+	"tiergate/internal/program"
+	"tiergate/upstream/denial"
+	"tiergate/upstream/lookup"
+	"tiergate/upstream/monitor/tieredoffsets"
+)
+
+// The pause before a partition is read again begins at minPause, and doubles up to maxPause.
+const minPause, maxPause = 100 * time.Millisecond, 2 * time.Second
+
+// source requests tables.
+type source struct {
+	client *bootstrap.Client
+	// denied are the topics whose configs are not requested.
+	denied *denial.Topics
+	// stepTime bounds each step of a table, such as one column of a leader. So a silent leader holds up a table only for that
+	// time, while a slow one gets to its end.
+	stepTime time.Duration
+}
+
+// table returns the table of some topics, or of all. Partitions with errors that may pass, as after a change of the leader,
+// are read again for up to retryFor.
+func (s source) table(ctx context.Context, topics []string, retryFor time.Duration) (*offsetTable, error) {
+	step, cancel := context.WithTimeout(ctx, s.stepTime)
+	defer cancel()
+	topics, err := expand(step, s.client, topics)
+	if err != nil {
+		return nil, err
+	}
+	t, err := locate(step, s.client, topics)
+	if err != nil {
+		return nil, err
+	}
+	t.began = time.Now()
+	// Each leader gets the whole timeout, so a leader that does not respond affects only its own partitions.
+	eachLeader(t.rows, func(rows []*partitionRow) {
+		if s.readLeader(ctx, rows) {
+			s.retry(ctx, rows, time.Now().Add(retryFor))
+		}
+	})
+	t.ended = time.Now()
+	return t, nil
+}
+
+// locate returns a table without offsets.
+func locate(ctx context.Context, client *bootstrap.Client, topics []string) (*offsetTable, error) {
+	req := lookup.MetadataRequest(slices.Compact(slices.Sorted(slices.Values(topics))))
+	resp, err := req.RequestWith(ctx, client)
+	if err != nil {
+		return nil, fmt.Errorf("no broker can be reached: %w", inWords(err))
+	}
+	t := &offsetTable{}
+	servers := map[int32]*server{}
+	for _, b := range lookup.Brokers(resp) {
+		servers[b.NodeID] = &server{address: b.Address()}
+		t.nodes = append(t.nodes, b.NodeID)
+	}
+	var errs []error
+	for _, topic := range resp.Topics {
+		name := *cmp.Or(topic.Topic, new(""))
+		if err := kerr.ErrorForCode(topic.ErrorCode); err != nil {
+			errs = append(errs, fmt.Errorf("topic %q: %w", name, err))
+			continue
+		}
+		if len(topics) == 0 && (topic.IsInternal || codec.NeverTiered(name)) {
+			continue
+		}
+		for _, p := range topic.Partitions {
+			r := &partitionRow{
+				Partition: lookup.Partition{Topic: name, Index: p.Partition}, topicID: topic.TopicID,
+				leader: p.Leader, leaderEpoch: p.LeaderEpoch, replicas: p.Replicas, inSync: p.ISR, server: servers[p.Leader],
+			}
+			if err := kerr.ErrorForCode(p.ErrorCode); err != nil && p.Leader < 0 {
+				r.fail(err)
+			}
+			t.rows = append(t.rows, r)
+		}
+	}
+	slices.SortFunc(t.rows, func(a, b *partitionRow) int { return a.Compare(b.Partition) })
+	return t, errors.Join(errs...)
+}
+
+// eachLeader calls read with the rows of each leader, for all leaders at the same time.
+func eachLeader(rows []*partitionRow, read func([]*partitionRow)) {
+	byLeader := map[*server][]*partitionRow{}
+	for _, r := range rows {
+		if r.server != nil {
+			byLeader[r.server] = append(byLeader[r.server], r)
+		}
+	}
+	var leaders sync.WaitGroup
+	for _, rows := range byLeader {
+		leaders.Go(func() { read(rows) })
+	}
+	leaders.Wait()
+}
+
+// readLeader fills in the offsets of one leader's partitions. It returns false if the leader cannot be reached, or is silent.
+func (s source) readLeader(ctx context.Context, rows []*partitionRow) (reached bool) {
+	ctx = bootstrap.Patient(ctx)
+	id, leader := rows[0].leader, rows[0].server
+	fail := func(err error) {
+		err = cmp.Or(s.client.Unreachable(leader.address), fmt.Errorf("%s: %w", leader.address, inWords(err)))
+		for _, r := range rows {
+			r.fail(err)
+		}
+	}
+	step, cancel := context.WithTimeout(ctx, s.stepTime)
+	defer cancel()
+	versions, err := s.client.Versions(step, id)
+	if err == nil {
+		// The node id needs no check, because only the leader of a partition returns its offsets.
+		err = s.client.VerifyCluster(step, id)
+	}
+	if err != nil {
+		fail(err)
+		return false
+	}
+	leader.release = versions.VersionGuess()
+	leader.listOffsets, _ = versions.LookupMaxKeyVersion(int16(kmsg.ListOffsets))
+	configs := newConfigs(denial.Configs{Requestor: brokerOf(s.client, id), Denied: s.denied})
+	if err := s.readColumns(ctx, tieredoffsets.New(brokerOf(s.client, id), configs, nil), rows); err != nil {
+		fail(err)
+		return !errors.Is(err, context.DeadlineExceeded)
+	}
+	step, cancel = context.WithTimeout(ctx, s.stepTime)
+	defer cancel()
+	configs.explain(step, rows)
+	return true
+}
+
+func brokerOf(client *bootstrap.Client, id int32) kmsg.Requestor {
+	return lookup.Reconnecting{Requestor: client.Broker(int(id))}
+}
+
+func (s source) readColumns(ctx context.Context, reader *tieredoffsets.Reader, rows []*partitionRow) error {
+	ids := make([]lookup.Partition, len(rows))
+	for i, r := range rows {
+		ids[i] = r.Partition
+	}
+	for col, of := range columns() {
+		began := time.Now()
+		step, cancel := context.WithTimeout(ctx, s.stepTime)
+		offsets, err := reader.Read(step, ids, of.timestamp)
+		cancel()
+		latency := time.Since(began)
+		unsupported := errors.Is(err, tieredoffsets.ErrUnsupported)
+		if err != nil && !unsupported {
+			return err
+		}
+		for i, r := range rows {
+			switch {
+			case unsupported:
+				r.cells[col] = cell{state: cellUnsupported}
+			case errors.Is(offsets[i].Err, lookup.ErrOmitted):
+			case offsets[i].Err != nil:
+				r.cells[col] = cell{state: cellFailed, err: offsets[i].Err}
+			default:
+				r.cells[col] = cell{state: cellReturned, offset: offsets[i].Offset}
+			}
+			r.latency = latency
+			r.computed = reader.Computes()
+		}
+	}
+	return nil
+}
+
+// retry reads rows again from their current leaders, for as long as they have errors that may pass.
+func (s source) retry(ctx context.Context, rows []*partitionRow, until time.Time) {
+	ctx, cancel := context.WithTimeout(ctx, s.stepTime)
+	defer cancel()
+	for pause := minPause; time.Until(until) > pause; pause = min(2*pause, maxPause) {
+		rows = rowsWith(rows, func(r *partitionRow) bool {
+			return slices.ContainsFunc(r.cells[:], func(c cell) bool { return c.state == cellFailed && !c.hopeless() })
+		})
+		if len(rows) == 0 || program.Sleep(ctx, pause) != nil {
+			return
+		}
+		current, err := locate(ctx, s.client, topicsOf(rows))
+		if err != nil {
+			return
+		}
+		failed := map[lookup.Partition]*partitionRow{}
+		for _, r := range rows {
+			failed[r.Partition] = r
+		}
+		eachLeader(rowsWith(current.rows, func(r *partitionRow) bool { return failed[r.Partition] != nil }), func(again []*partitionRow) {
+			if !s.readLeader(ctx, again) || ctx.Err() != nil {
+				return // The earlier error says more than a timeout.
+			}
+			for _, r := range again {
+				*failed[r.Partition] = *r
+			}
+		})
+	}
+}
+
+// inWords replaces the text of an expired context, which names no cause.
+func inWords(err error) error {
+	if errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Errorf("no response within --timeout%.0w", err)
+	}
+	return err
+}

@@ -1,0 +1,103 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package offsets
+
+import (
+	"context"
+	"io"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/cmd/tiergate/terminal"
+	"tiergate/codec"
+	"tiergate/loadtest/rig/sim"
+)
+
+type writerFunc func([]byte)
+
+func (f writerFunc) Write(b []byte) (int, error) {
+	f(b)
+	return len(b), nil
+}
+
+// The simulated broker never responds to the Fetch requests for the ages. The first table does not wait for them.
+func TestWatchPrintsOffsetsFirst(t *testing.T) {
+	cluster, err := sim.New(sim.Options{
+		Version: sim.Kafka43, Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cluster.Close()
+	cluster.Kfake().ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) {
+		cluster.Kfake().KeepControl()
+		return nil, nil, true
+	})
+
+	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+	defer stop()
+	var first string
+	out := writerFunc(func(table []byte) {
+		if ctx.Err() == nil {
+			first = string(table)
+		}
+		stop()
+	})
+	options := Options{BootstrapServers: cluster.Addresses(), Watch: true, Every: time.Hour, Timeout: time.Hour}
+	if err := options.List(ctx, "test", out, io.Discard); err != nil {
+		t.Fatal(err)
+	}
+	if !regexp.MustCompile(`payments .* 1299 +1700 +2100 +400 +unknown `).MatchString(first) {
+		t.Errorf("want offsets without an age, got\n%s", first)
+	}
+}
+
+// Many partitions with long names and large offsets fit a small terminal, the largest backlog first.
+func TestWatchFitsATerminal(t *testing.T) {
+	table := &offsetTable{watched: true}
+	const from = 123_456_789_000
+	for i := range int32(100) {
+		table.rows = append(table.rows, row("com.example.orders.payments.settled.v2", i, 1, 0, from-100, from-1, from, from+int64(i)))
+	}
+	table.rows[0].cells[columnPendingUpload] = cell{state: cellFailed, err: kerr.NotLeaderForPartition}
+	size := terminal.Size{Columns: 80, Rows: 24}
+	got := (&round{offsetTable: table}).screen("now\n\n", size, tools{})
+	want := regexp.MustCompile(`(?s)^now\n\nIt is unknown whether 100 partitions are overdue\.\n.*\n\n +PENDING +RECORDS +BYTES\nTOPIC [^\n]* OVERDUE\n` +
+		`com\.[^\n]*v2 +99 +123456789000 +99 +unknown +unknown\n[^\n]* 98 .*` +
+		`Too narrow for LOG START, .*\nand \d\d more partitions, with [,\d]+ records pending; unknown for 1\nnote: [^\n]* are offsets[^\n]*\n$`)
+	if !size.Fits(got) || size.Room(got) != 0 || !want.MatchString(got) {
+		t.Errorf("got\n%s", got)
+	}
+	if got := (&round{offsetTable: table}).screen("", terminal.Size{}, tools{}); strings.Count(got, "\ncom.") != 100 || !strings.Contains(got, "LOG START") {
+		t.Errorf("a pipe gets\n%s", got)
+	}
+}
+
+// A watch does not end, so the remedy for an older broker is on its screen.
+func TestWatchNamesOlderBrokers(t *testing.T) {
+	table := &offsetTable{watched: true, rows: []*partitionRow{row("clicks", 0, 1, 0, 0, -1, 0, 1000)}}
+	table.rows[0].server.listOffsets = 8
+	table.rows[0].cells[columnPendingUpload] = cell{state: cellUnsupported}
+	if got := (&round{offsetTable: table}).screen("", terminal.Size{}, tools{}); !strings.Contains(got, "Run tiergate in front of them") {
+		t.Errorf("got\n%s", got)
+	}
+}
+
+// People read the heading of -6 as an offset. Scripts keep theirs.
+func TestHeadingOfPendingUpload(t *testing.T) {
+	table := &offsetTable{rows: []*partitionRow{row("clicks", 0, 1, 0, 0, -1, 0, 1000)}}
+	for size, want := range map[terminal.Size]string{
+		{Columns: 120, Rows: 24}: "LATEST TIERED  PENDING FROM   END  RECORDS PENDING\n",
+		{}:                       "LATEST TIERED  PENDING UPLOAD   END  RECORDS PENDING\n",
+	} {
+		if got := table.text(table.rows, size); !strings.Contains(got, want) {
+			t.Errorf("%v: got\n%swant %s", size, got, want)
+		}
+	}
+}

@@ -1,0 +1,115 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package admin
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"syscall"
+	"time"
+
+	"tiergate/cmd/tiergate/server/gateway"
+	"tiergate/cmd/tiergate/server/handover"
+	"tiergate/cmd/tiergate/server/host"
+)
+
+// Client reaches a tiergate of this machine through its admin port.
+type Client struct {
+	Admin string `default:"127.0.0.1:9644" placeholder:"HOST:PORT" help:"The admin.address of the running tiergate. Default: ${default}."`
+}
+
+// changeTime bounds the wait for a result. It is above what a reload or an upgrade may take.
+const changeTime = handover.Timeout + 30*time.Second
+
+// Change sends a signal to the process, waits for the result, and returns the id of the process
+// that serves then.
+func (c Client) Change(ctx context.Context, s syscall.Signal) (pid int, err error) {
+	if host.ProcessStart(os.Getpid()) == "" {
+		return 0, errors.New(
+			"this system has no /proc, so the process cannot be identified: use kill -HUP PID to reload, kill -USR2 PID to upgrade")
+	}
+	ctx, cancel := context.WithTimeout(ctx, changeTime)
+	defer cancel()
+	before, err := c.status(ctx)
+	if err != nil {
+		return 0, fmt.Errorf("no tiergate responds at %s (--admin): %w", c.Admin, err)
+	}
+	if err = c.signal(before, s); err != nil {
+		return 0, err
+	}
+	ticker := time.NewTicker(50 * time.Millisecond)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return 0, fmt.Errorf("no result from process %d: see its log; if admin.address has changed, see /readyz at the new address: %w",
+				before.PID, ctx.Err())
+		case <-ticker.C:
+		}
+		ended := !before.Here() // checked first, because the request may be the last that the process serves
+		now, err := c.status(ctx)
+		switch {
+		case err != nil && s == gateway.SignalUpgrade && ended:
+			return 0, fmt.Errorf(
+				"process %d has ended, and nothing responds at %s (--admin): "+
+					"if admin.address has changed, see /readyz at the new address; otherwise see the log",
+				before.PID, c.Admin)
+		case err != nil: // tried again: the port is being handed over
+		case now.PID != before.PID && s == gateway.SignalReload:
+			// An upgrade was in progress. The new process may have read the previous file.
+			if c.signal(now, s) == nil {
+				before = now
+			}
+		case now.PID != before.PID:
+			return now.PID, nil
+		case now.Ended > before.Begun && now.Error != "":
+			return 0, errors.New(now.Error)
+		case now.Ended > before.Begun && s == gateway.SignalReload:
+			return now.PID, nil
+		}
+	}
+}
+
+// signal sends a signal to the process that has this status.
+func (c Client) signal(to gateway.Process, s syscall.Signal) error {
+	if !to.Here() {
+		return fmt.Errorf(
+			"%s (--admin) is not the admin port of a tiergate on this machine or in this container: run this command where tiergate runs",
+			c.Admin)
+	}
+	if err := syscall.Kill(to.PID, s); err != nil {
+		return fmt.Errorf("process %d: %w", to.PID, err)
+	}
+	return nil
+}
+
+// status requests GET /process, with HTTPS if the server wants that.
+func (c Client) status(ctx context.Context) (status gateway.Process, err error) {
+	client := http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{
+		DisableKeepAlives: true,                                  // the next connection may be the new process's
+		TLSClientConfig:   &tls.Config{InsecureSkipVerify: true}, //nolint:gosec // no secret is sent, and the process is identified by its id and start
+	}}
+	for scheme := "http"; ; scheme = "https" {
+		req, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+"://"+c.Admin+"/process", nil)
+		if err != nil {
+			return status, err
+		}
+		resp, err := client.Do(req)
+		if err != nil {
+			return status, err
+		}
+		defer func() { _ = resp.Body.Close() }()
+		if resp.StatusCode == http.StatusOK {
+			return status, json.NewDecoder(resp.Body).Decode(&status)
+		}
+		if resp.StatusCode != http.StatusBadRequest || scheme == "https" {
+			return status, fmt.Errorf("GET /process: %s", resp.Status)
+		}
+	}
+}

@@ -1,0 +1,135 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package gate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os/exec"
+	"runtime"
+	"time"
+
+	"tiergate/loadtest/rig/kafka"
+	"tiergate/loadtest/rig/machine"
+	"tiergate/loadtest/rig/raw"
+)
+
+// The programs of Relay.
+const (
+	HAProxy = "haproxy"
+	Nginx   = "nginx"
+	// Copy is a pair of io.Copy in Go for each connection.
+	Copy = "copy"
+)
+
+// Relay is a layer 4 proxy between two addresses.
+type Relay struct {
+	// Program is HAProxy, Nginx or Copy.
+	Program string
+	// Listen and Broker are host:port.
+	Listen, Broker string
+	// Threads is the maximum number of threads that move bytes.
+	Threads int
+	// Folder is the directory for the relay's configuration. Each relay needs its own.
+	Folder string
+	// Stderr receives the relay's messages.
+	Stderr io.Writer
+	Work   Work
+}
+
+// Work is the kind of traffic that a proxy is configured for. The zero value means large frames over plain TCP.
+type Work struct {
+	// Small is set for frames of up to a few KiB.
+	Small bool
+	// Buffered is set for traffic that costs HAProxy least if it copies the bytes through large buffers.
+	Buffered bool
+	// Requests is set if only the requests are large.
+	Requests bool
+	// Spliced makes HAProxy splice in both directions, with buffers of 64 KiB, whatever the traffic is.
+	Spliced bool
+	// Certificate is a file with certificate and key, if clients use TLS.
+	Certificate string
+}
+
+// Missing returns an error that says what to install, if the program of a relay is not there.
+func Missing(program string) error {
+	if runtime.GOOS != "linux" {
+		return fmt.Errorf("%s is compared on Linux only", program)
+	}
+	install := map[string]string{HAProxy: "haproxy", Nginx: "nginx libnginx-mod-stream"}[program]
+	var err error
+	switch program {
+	case HAProxy:
+		_, err = exec.LookPath(HAProxy)
+	case Nginx:
+		_, _, err = findNginx()
+	}
+	if err != nil {
+		return fmt.Errorf("%s is missing: install it with \"apt-get install %s\" (the service need not run)", program, install)
+	}
+	return nil
+}
+
+// Start starts the relay and returns when it accepts connections. The caller ends the process.
+func (r Relay) Start(ctx context.Context) (*kafka.Process, error) {
+	if err := Missing(r.Program); err != nil {
+		return nil, err
+	}
+	cmd, err := r.command()
+	if err != nil {
+		return nil, err
+	}
+	cmd.Stdout, cmd.Stderr = r.Stderr, r.Stderr
+	process, err := kafka.StartProcess(cmd)
+	if err != nil {
+		return nil, fmt.Errorf("start %s: %w", r.Program, err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	if err = kafka.Poll(ctx, r.Program, func(ctx context.Context) error { return r.ready(ctx, process, cancel) }); err != nil {
+		process.Kill()
+		return nil, err
+	}
+	return process, nil
+}
+
+func (r Relay) command() (*exec.Cmd, error) {
+	switch r.Program {
+	case HAProxy:
+		return r.haproxy()
+	case Nginx:
+		return r.nginx()
+	}
+	cmd, err := raw.Copy{Listen: r.Listen, Broker: r.Broker, Certificate: r.Work.Certificate}.Command()
+	if err == nil {
+		cmd.Env = append(cmd.Env, fmt.Sprintf("GOMAXPROCS=%d", r.Threads))
+	}
+	return cmd, err
+}
+
+// ready returns nil if the relay accepts connections and has all its workers. The sockets of nginx listen before its
+// workers have started. If the process has ended, ready calls stop to end the wait.
+func (r Relay) ready(ctx context.Context, process *kafka.Process, stop func()) error {
+	if !process.Running() {
+		stop()
+		return fmt.Errorf("it ended at once: %w", errors.Join(process.Err(), errors.New("see its messages")))
+	}
+	var dialer net.Dialer
+	conn, err := dialer.DialContext(ctx, "tcp", r.Listen)
+	if err != nil {
+		return err
+	}
+	conn.Close()
+	if r.Program != Nginx {
+		return nil
+	}
+	pids, err := machine.Family(process.PID())
+	if err == nil && len(pids) != 1+r.Threads {
+		err = fmt.Errorf("%d worker processes, want %d", len(pids)-1, r.Threads)
+	}
+	return err
+}

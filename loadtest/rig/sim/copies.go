@@ -1,0 +1,73 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package sim
+
+import (
+	"crypto/rand"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"tiergate/codec"
+	"tiergate/loadtest/rig/tierlog"
+)
+
+// StartCopy closes the active segment of a partition, and writes into __remote_log_metadata that the leader has started to
+// copy it some time ago. The copy never ends. The first call creates that topic, with one partition.
+func (c *Cluster) StartCopy(topic string, partition int32, ago time.Duration) error {
+	if err := c.Roll(topic, partition); err != nil {
+		return err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	_, p, err := c.partition(topic, partition)
+	if err != nil {
+		return err
+	}
+	first := max(p.log.HighestRemote()+1, p.log.LogStart())
+	segment := tierlog.RemoteSegment{
+		Topic: topic, TopicID: c.kfake.TopicInfo(topic).TopicID, Partition: partition, Start: first, End: p.log.LogEnd() - 1,
+		Epochs: []tierlog.EpochStart{{Epoch: p.log.LeaderEpoch(), Offset: first}},
+		Author: &tierlog.Author{Broker: c.kfake.LeaderFor(topic, partition), Time: time.Now().Add(-ago).UnixMilli()},
+	}
+	_, _ = rand.Read(segment.ID[:]) // It never fails.
+	return c.writeMetadata(segment.Record())
+}
+
+// RecordUploads writes into __remote_log_metadata one finished segment for each partition that has uploads, as the brokers
+// would have done. It creates that topic if necessary.
+func (c *Cluster) RecordUploads() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var values [][]byte
+	for _, t := range c.topics {
+		for i, p := range t.partitions {
+			if p.log.HighestRemote() < p.log.LogStart() {
+				continue
+			}
+			segment := tierlog.RemoteSegment{
+				Topic: t.name, TopicID: c.kfake.TopicInfo(t.name).TopicID, Partition: int32(i),
+				Start: p.log.LogStart(), End: p.log.HighestRemote(), Epochs: p.log.RemoteEpochs(),
+			}
+			_, _ = rand.Read(segment.ID[:]) // It never fails.
+			values = append(values, segment.Record(), segment.Update(tierlog.CopySegmentFinished))
+		}
+	}
+	return c.writeMetadata(values...)
+}
+
+func (c *Cluster) writeMetadata(values ...[]byte) error {
+	if c.kfake.TopicInfo(codec.RemoteLogMetadata) == nil {
+		if err := c.kfake.CreateTopic(codec.RemoteLogMetadata, 1, map[string]string{"retention.ms": "-1"}); err != nil {
+			return fmt.Errorf("sim: %w", err)
+		}
+	}
+	for _, value := range values {
+		if err := c.client.ProduceSync(c.ctx, &kgo.Record{Topic: codec.RemoteLogMetadata, Value: value}).FirstErr(); err != nil {
+			return fmt.Errorf("sim: produce to %s: %w", codec.RemoteLogMetadata, err)
+		}
+	}
+	return nil
+}

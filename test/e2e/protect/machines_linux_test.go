@@ -1,0 +1,292 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package protect
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/codec"
+	"tiergate/loadtest/rig/cluster"
+	"tiergate/loadtest/rig/kafka"
+	"tiergate/test/kit/stand"
+)
+
+const (
+	// bystander is the only topic before a scene begins. It is tiered, and on the nodes 1 and 3.
+	bystander = "bystander"
+	// twoDisks is the node whose metadata log has a disk of its own.
+	twoDisks int32 = 3
+)
+
+// machines are three nodes of a static quorum that are brokers and controllers. An operator starts and stops them.
+type machines struct {
+	*lab
+	// acknowledged has the records of each topic before the fault.
+	acknowledged map[string][]cluster.Record
+}
+
+// launchMachines saves the state after a power loss, and leaves the nodes stopped.
+func launchMachines(t *testing.T) *machines {
+	m := &machines{lab: &lab{Base: stand.NewBase(t), layout: combined, dir: t.TempDir()}, acknowledged: map[string][]cluster.Record{}}
+	o := m.options(kafka.Kafka41)
+	maps.Copy(o.Properties, map[string]string{
+		// On a busy machine, Kafka's tools need more than the default of 9 s for a change that must precede the fencing.
+		"broker.session.timeout.ms": "20000",
+		"replica.lag.time.max.ms":   "120000",
+		// With this window, a throttled replica gets one response, and then none for hours.
+		"replication.quota.window.size.seconds": "1000",
+		"replica.fetch.max.bytes":               "1",
+	})
+	o.Nodes[twoDisks-1].Properties = map[string]string{"metadata.log.dir": m.metadataDisk()}
+	var err error
+	m.Cluster, err = cluster.Launch(m.Ctx, o)
+	m.Must(err)
+	t.Cleanup(m.Close)
+	defer m.killAll()
+
+	m.installCommands()
+	m.createTiered(bystander, nil, 1, 3)
+	m.history = m.acknowledged
+	m.awaitFullISRs()
+	m.signal(syscall.SIGSTOP, m.Nodes()...)
+	m.save(allKilled)
+	m.CopyFiles(m.metadataDisk(), m.metadataDisk()+".saved")
+	return m
+}
+
+func (m *machines) metadataDisk() string { return filepath.Join(m.dir, "metadata-disk") }
+
+// play runs a subtest that begins after the power loss, with all nodes stopped.
+func (m *machines) play(name string, scene func(*machines)) {
+	parent := m.T
+	parent.Run(name, func(t *testing.T) {
+		m.T = t
+		defer func() { m.T = parent }()
+		defer m.killAll()
+		defer m.logFailure()
+
+		m.rewind(allKilled)
+		m.Must(os.RemoveAll(m.metadataDisk()))
+		m.CopyFiles(m.metadataDisk()+".saved", m.metadataDisk())
+		m.acknowledged = maps.Clone(m.history)
+		scene(m)
+	})
+}
+
+func (m *machines) logFailure() {
+	for _, n := range m.Nodes() {
+		if m.T.Failed() {
+			m.T.Logf("--- log of node %d\n%s", n.NodeID(), n.LogTail())
+		}
+	}
+}
+
+// powerOn returns to the healthy cluster. Node 1 leads the metadata topic, because the scenes leave that node running.
+func (m *machines) powerOn() {
+	m.start(1, 2, 3)
+	m.awaitFullISRs()
+	m.Must(m.Elect(m.Ctx, 1, codec.RemoteLogMetadata))
+}
+
+// start starts nodes together, and waits for their logs to say so.
+func (m *machines) start(ids ...int32) {
+	const started = "Kafka Server started"
+	before := map[int32]int{}
+	for _, id := range ids {
+		before[id] = m.countInLog(id, started)
+		m.spawn(m.Node(id))
+	}
+	for _, id := range ids {
+		m.Await(fmt.Sprint("the start of node ", id), func(context.Context) error {
+			if !m.Node(id).Running() {
+				m.T.Fatalf("node %d has ended", id)
+			}
+			if m.countInLog(id, started) == before[id] {
+				return errors.New("its log does not say so")
+			}
+			return nil
+		})
+	}
+}
+
+func (m *machines) countInLog(id int32, text string) int {
+	log, err := os.ReadFile(m.Node(id).LogPath())
+	m.Must(err)
+	return strings.Count(string(log), text)
+}
+
+// loseQuorum kills the nodes 2 and 3, and waits until node 1 has noticed.
+func (m *machines) loseQuorum() {
+	m.Node(2).Kill()
+	m.Node(3).Kill()
+	m.awaitNoLeader()
+}
+
+// replaceAllDisks is replaceVolumes, and replaces a disk of the metadata log too.
+func (m *machines) replaceAllDisks(ids ...int32) {
+	m.replaceVolumes(ids...)
+	if slices.Contains(ids, twoDisks) {
+		m.Must(os.RemoveAll(m.metadataDisk()))
+		m.Must(os.Mkdir(m.metadataDisk(), 0o755))
+	}
+}
+
+// format does what a start script does before every start.
+func (m *machines) format(ids ...int32) {
+	for _, id := range ids {
+		file := m.Node(id).PropertiesPath()
+		m.run(0, stand.ShellLine("kafka-storage.sh", "format", "--ignore-formatted", "--cluster-id", m.ClusterID(), "--config", file))
+	}
+}
+
+// run returns the output of a command, which must end with that exit code.
+func (m *machines) run(code int, line string) string {
+	m.T.Helper()
+	result := m.try(line)
+	if result.ExitCode != code {
+		m.T.Fatalf("the exit code is %d, want %d", result.ExitCode, code)
+	}
+	return result.Stderr + result.Stdout
+}
+
+func (m *machines) try(line string) kafka.Result {
+	m.T.Helper()
+	result := m.Shell(line)
+	m.T.Logf("$ %s\n%s%s", line, result.Stderr, result.Stdout)
+	return result
+}
+
+// createTiered creates a topic of fullLog records, and waits for their upload.
+func (m *machines) createTiered(name string, overrides map[string]string, replicas ...int32) {
+	configs := map[string]string{
+		"remote.storage.enable": "true", "segment.bytes": "1048576", "retention.ms": "-1", "local.retention.ms": cluster.LongLocalRetention,
+	}
+	maps.Copy(configs, overrides)
+	m.Must(m.CreateAssigned(m.Ctx, name, 1, replicas, configs))
+	client := m.producer()
+	defer client.Close()
+	m.Must(m.fill(client, name, fullLog))
+	m.awaitUpload(name)
+	m.acknowledged[name] = m.read(name)
+}
+
+// letNode1Lag leaves node 1 running, but out of the ISR of a topic that node 3 leads. Node 1 has all uploaded records, and
+// lacks some acknowledged ones. It catches up after endLag.
+func (m *machines) letNode1Lag(name string) {
+	m.Must(m.Node(1).Stop(m.Ctx))
+	m.Must(m.AwaitOutOfISR(m.Ctx, 1, name))
+	m.Must(cluster.SetBrokerConfig(m.Ctx, m.Admin(), "leader.replication.throttled.rate", "1", 3))
+	m.Must(m.AlterTopicConfigs(m.Ctx, name, map[string]string{throttledReplicas: "*"}))
+
+	client := m.producer()
+	defer client.Close()
+	for i := range 10 { // These fit into the active segment.
+		m.Must(client.ProduceSync(m.Ctx, &kgo.Record{Topic: name, Key: fmt.Append(nil, "late-", i), Value: make([]byte, 30_000)}).FirstErr())
+	}
+	m.acknowledged[name] = m.read(name)
+
+	m.start(1)
+	m.Must(m.AwaitISR(m.Ctx, 1, codec.RemoteLogMetadata, bystander))
+	m.Must(m.Elect(m.Ctx, 1, codec.RemoteLogMetadata))
+}
+
+const throttledReplicas = "leader.replication.throttled.replicas"
+
+func (m *machines) endLag(name string) {
+	m.Must(m.AlterTopicConfigs(m.Ctx, name, map[string]string{throttledReplicas: ""}))
+}
+
+// kept returns how many of the acknowledged records of a topic its leader delivers.
+func (m *machines) kept(name string) (count int) {
+	for _, record := range m.read(name) {
+		if slices.Contains(m.acknowledged[name], record) {
+			count++
+		}
+	}
+	m.T.Logf("%s has kept %d of %d records", name, count, len(m.acknowledged[name]))
+	return count
+}
+
+func (m *machines) wantAllRecords() {
+	m.T.Helper()
+	for name, records := range m.acknowledged {
+		if m.kept(name) != len(records) {
+			m.T.Errorf("%s has lost records", name)
+		}
+	}
+}
+
+func (m *machines) runningNodes() []*kafka.Node {
+	return slices.DeleteFunc(slices.Clone(m.Nodes()), func(n *kafka.Node) bool { return !n.Running() })
+}
+
+// awaitMetadata waits until the view of every running broker meets a condition.
+func (m *machines) awaitMetadata(what string, condition func(*kmsg.MetadataResponse) error) {
+	m.T.Helper()
+	for _, n := range m.runningNodes() {
+		m.Await(what, func(ctx context.Context) error {
+			resp, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, cluster.AtVersion(cluster.Address(n.Address()), 9))
+			if err != nil {
+				return err
+			}
+			return condition(resp)
+		})
+	}
+}
+
+func (m *machines) awaitFullISRs() {
+	m.T.Helper()
+	m.awaitMetadata("all replicas in sync", func(resp *kmsg.MetadataResponse) error {
+		for _, t := range resp.Topics {
+			for _, p := range t.Partitions {
+				if len(p.ISR) < len(p.Replicas) {
+					return fmt.Errorf("%s has the leader %d and the ISR %v", *t.Topic, p.Leader, p.ISR)
+				}
+			}
+		}
+		return nil
+	})
+}
+
+// awaitFenced waits until the broker lists have only nodes that run as brokers.
+func (m *machines) awaitFenced() {
+	m.T.Helper()
+	m.awaitMetadata("the stopped brokers to be fenced", func(resp *kmsg.MetadataResponse) error {
+		for _, b := range resp.Brokers {
+			if !m.Node(b.NodeID).Running() {
+				return fmt.Errorf("node %d is still listed", b.NodeID)
+			}
+		}
+		return nil
+	})
+}
+
+func (m *machines) hasQuorumLeader(ctx context.Context) bool {
+	return slices.ContainsFunc(m.Nodes(), func(n *kafka.Node) bool {
+		resp, err := quorumRequest().RequestWith(ctx, cluster.Address(n.ControllerAddress()))
+		return err == nil && isFromLeader(resp)
+	})
+}
+
+// awaitNoLeader waits until a controller that is left alone has given up the lead.
+func (m *machines) awaitNoLeader() {
+	m.Await("a quorum without a leader", func(ctx context.Context) error {
+		if m.hasQuorumLeader(ctx) {
+			return errors.New("it has one")
+		}
+		return nil
+	})
+}

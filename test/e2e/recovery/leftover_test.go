@@ -1,0 +1,92 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package recovery
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"tiergate/codec"
+	"tiergate/loadtest/rig/kafka"
+	"tiergate/test/kit/stand"
+)
+
+// TestLeftoverSegment stops an empty leader at the deletion of the last remote segment, which Kafka 3.9 never resumes.
+// The next leader takes that segment for its log start, although its own log ends below it, and so uploads nothing.
+// Source: RemoteLogManager.findLogStartOffset.
+func TestLeftoverSegment(t *testing.T) {
+	stand.Tier(t, stand.Release)
+	stand.NeedBrokers(t)
+	if *onKafka != "" && *onKafka != kafka.Kafka39 {
+		t.Skip("runs only on Kafka", kafka.Kafka39)
+	}
+	config := topicConfig{minISR: 2, trimmed: true}
+	p := partition{config.name(), 0}
+	only := []partition{p}
+	s := &slot{partition: p, config: config, crossing: aborted, replicas: assignments[0], copies: map[int64]files{}}
+	tb := &table{lab: launch(t, kafka.Kafka39, spare, nil), slots: []*slot{s}}
+	tb.donors = tb.writeHistory(tb.slots)
+	tc := testCase{s, [3]state{absent, short, absent}}
+	tb.begin([]testCase{tc})
+
+	const lastSegment = remoteEnd - 2
+	resume := tb.stallDeletion(only, lastSegment)
+	tb.start(2)
+	tb.Await("the deletion of the other segments", func(context.Context) error {
+		if left := tb.originalSegments(only)[p]; !slices.Equal(left, []int64{lastSegment}) {
+			return fmt.Errorf("remote storage has %v", left)
+		}
+		return nil
+	})
+	tb.stop(2)
+	resume()
+	tb.start(3)
+	tb.Must(tb.requestElections(kadm.ElectLiveReplica, only))
+	tb.start(2, 4)
+
+	outages := []fault{unreadable, cannotLead, noWrite, noUpload}
+	alone := tb.conclude(nil, func() {})[p]
+	for _, f := range outages {
+		if !slices.Contains(tc.faults(alone), f) {
+			t.Fatalf("Kafka alone lacks the fault %q:\n%s", f, alone)
+		}
+	}
+
+	op := newOperator(tb.lab, only)
+	repaired := tb.conclude(nil, op.finish)[p]
+	t.Logf("Kafka alone:\n%sAfter the repair:\n%sThe operator:\n  %s", alone, repaired, strings.Join(op.diary[p], "\n  "))
+	for _, f := range append(outages, writeLost, stuckStable) {
+		if slices.Contains(tc.faults(repaired), f) {
+			t.Errorf("after the repair, %s", f)
+		}
+	}
+}
+
+// repairLeftoverSegments takes the step of docs/early-start.md for partitions that stay unconfirmed after the restarts.
+func (op *operator) repairLeftoverSegments(findings []finding, o *observer) {
+	v := op.view()
+	for _, f := range findings {
+		if f.Reason != "changing" || f.Replica != v.leader(f.partition) {
+			continue
+		}
+		log, err := os.ReadFile(op.Node(f.Replica).LogPath())
+		op.Must(err)
+		if !strings.Contains(string(log), fmt.Sprintf("of partition %s since it is larger than the high watermark", f.partition)) {
+			continue
+		}
+		end, known := o.listOffsets(v, []partition{f.partition}, codec.LatestTimestamp)[f.partition]
+		if !known {
+			continue // The next round tries again.
+		}
+		plan := fmt.Sprintf(`{"version":1,"partitions":[{"topic":%q,"partition":%d,"offset":%d}]}`, f.Topic, f.Index, end)
+		op.runCommand(stand.ShellLine("echo", plan) + " | kafka-delete-records.sh --offset-json-file /dev/stdin --bootstrap-server " +
+			op.Node(survivor).Address())
+	}
+}

@@ -1,0 +1,134 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package replicas
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"tiergate/loadtest/rig/gate"
+	"tiergate/loadtest/rig/kafka"
+	"tiergate/loadtest/rig/machine"
+	"tiergate/loadtest/rig/replication"
+	"tiergate/test/kit/stand"
+)
+
+var (
+	costFlag     = flag.Int("cost", 0, "rounds in which TestCostOfTheWay measures each proxy")
+	baselineFlag = flag.String("baseline", "", "another tiergate binary for TestCostOfTheWay")
+)
+
+// TestCostOfTheWay measures acks=all with one leader and one follower. Only the proxy between them changes.
+func TestCostOfTheWay(t *testing.T) {
+	stand.Tier(t, stand.Release)
+	if *costFlag == 0 {
+		t.Skip("a measurement: make replica-cost")
+	}
+	c := launch(t, replication.Options{Version: kafka.Kafka41, Mode: replication.Always, Properties: map[string]string{"replica.fetch.wait.max.ms": "500"}})
+	c.Must(c.CreateAssigned(c.Ctx, "cost", costPartitions, []int32{2, 1}, map[string]string{"min.insync.replicas": "2"}))
+	producer, err := c.Client(kgo.RequiredAcks(kgo.AllISRAcks()), kgo.ProducerLinger(0))
+	c.Must(err)
+	defer producer.Close()
+	c.Must(c.Gate(2).Stop())
+
+	front, back := c.GateAddress(2), c.Node(2).ListenerAddress(replication.Listener)
+	tiergate := func(binary string) func() (*kafka.Process, error) {
+		return func() (*kafka.Process, error) {
+			g, err := gate.Start(c.Ctx, gate.Options{Binary: binary, Folder: t.TempDir(), Config: fmt.Sprintf(
+				"upstream: {bootstrap_servers: [%[2]q]}\nlisteners: [{name: replication, direct: {%[1]q: %[2]q}}]\nreplica_bootstrap: always\n", front, back)})
+			if err != nil {
+				return nil, err
+			}
+			return g.Process(), nil
+		}
+	}
+	type way struct {
+		name  string
+		start func() (*kafka.Process, error)
+		// figures has p50 and p99 in ms, and the proxy's CPU time in ms at the pace and at full speed.
+		figures [4][]float64
+	}
+	ways := []*way{
+		{name: "tiergate", start: tiergate(stand.Binary())},
+		{name: "HAProxy", start: func() (*kafka.Process, error) {
+			return gate.Relay{Program: gate.HAProxy, Listen: front, Broker: back, Threads: 2, Folder: t.TempDir()}.Start(c.Ctx)
+		}},
+	}
+	if *baselineFlag != "" {
+		ways = append(ways, &way{name: "baseline", start: tiergate(*baselineFlag)})
+	}
+	for round := range *costFlag + 1 {
+		for i := range ways {
+			w := ways[(i+round)%len(ways)]
+			process, err := w.start()
+			c.Must(err)
+			measure := func(n int, pace time.Duration) (latencies []float64, cpu float64) {
+				before, err := machine.Of(process.PID())
+				c.Must(err)
+				latencies = c.produce(producer, n, pace)
+				after, err := machine.Of(process.PID())
+				c.Must(err)
+				return latencies, (after.CPU - before.CPU).Seconds() * 1000
+			}
+			c.produce(producer, 100, 0) // the follower has then connected
+			latencies, paced := measure(3000, time.Millisecond)
+			_, full := measure(200_000, 0)
+			process.Kill()
+			longest := slices.Max(latencies)
+			t.Logf("round %2d %-8s the longest wait was %4.0f ms, for record %d", round, w.name, longest, slices.Index(latencies, longest))
+			for k, figure := range []float64{quantile(latencies, 0.5), quantile(latencies, 0.99), paced, full} {
+				if round > 0 { // the first one warms the brokers up
+					w.figures[k] = append(w.figures[k], figure)
+				}
+			}
+		}
+	}
+	for k, name := range []string{"p50, ms", "p99, ms", "CPU at 1,000 records a second, ms", "CPU at full speed, ms"} {
+		for _, w := range ways {
+			var ratios []float64
+			for round, figure := range w.figures[k] {
+				ratios = append(ratios, ways[0].figures[k][round]/figure)
+			}
+			t.Logf("%-34s %-8s %s; tiergate has %s times that", name, w.name, spread(w.figures[k]), spread(ratios))
+		}
+	}
+}
+
+const costPartitions = 6
+
+// produce sends n records of 1 KiB, one at each pace, and returns the ms from when each was due to its acknowledgement.
+func (c *lab) produce(client *kgo.Client, n int, pace time.Duration) []float64 {
+	latencies, errs, value, began := make([]float64, n), make([]error, n), make([]byte, 1024), time.Now()
+	var pending sync.WaitGroup
+	pending.Add(n)
+	for i := range n {
+		due := began.Add(time.Duration(i) * pace)
+		if wait := time.Until(due); wait > 0 {
+			time.Sleep(wait) //nolint:forbidigo // It paces the records.
+		}
+		client.Produce(c.Ctx, &kgo.Record{Topic: "cost", Partition: int32(i % costPartitions), Value: value}, func(_ *kgo.Record, err error) {
+			latencies[i], errs[i] = time.Since(due).Seconds()*1000, err
+			pending.Done()
+		})
+	}
+	pending.Wait()
+	c.Must(errors.Join(errs...))
+	return latencies
+}
+
+func quantile(values []float64, q float64) float64 {
+	return slices.Sorted(slices.Values(values))[int(q*float64(len(values)-1)+0.5)]
+}
+
+// spread returns the median and the quartiles.
+func spread(values []float64) string {
+	return fmt.Sprintf("%.2f (%.2f to %.2f)", quantile(values, 0.5), quantile(values, 0.25), quantile(values, 0.75))
+}

@@ -1,0 +1,85 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package repo
+
+import (
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"tiergate/test/kit"
+)
+
+var (
+	testAndFirstLine = regexp.MustCompile(`(?m)^func (Test\w+)\(\w+ \*testing\.T\) \{\s*(.*)`)
+	tierOfGoTest     = regexp.MustCompile(`^stand\.Tier\(t, stand\.(Quick|CI|Release)\)`)
+	tierOfPodTests   = regexp.MustCompile(`(?m)^TIER = "(ci|release)"$`)
+)
+
+// tierFaults returns what would keep the tests of a file out of their tier.
+func tierFaults(file, source string) (faults []string) {
+	if regexp.MustCompile(`\bstand\.Night\b`).MatchString(source) {
+		faults = append(faults, "something would run only at night: give it the tier Release, and use stand.Repeats for its repeats")
+	}
+	if strings.HasSuffix(file, ".py") && !tierOfPodTests.MatchString(source) {
+		faults = append(faults, `the module needs TIER = "ci" or TIER = "release"`)
+	}
+	for _, test := range testAndFirstLine.FindAllStringSubmatch(source, -1) {
+		if strings.HasPrefix(file, "test/e2e/") && !tierOfGoTest.MatchString(test[2]) {
+			faults = append(faults, test[1]+" must begin with stand.Tier")
+		}
+	}
+	return faults
+}
+
+func TestEveryTestHasATierThatRuns(t *testing.T) {
+	need(t, "make", "bash")
+	night := outputOf(t, "make", append([]string{"--dry-run", "TEST_TIER=night"}, outputOf(t, ".ci/night", "--list")...)...)
+	check := func(file string) {
+		source, err := os.ReadFile(file)
+		kit.Must(t, err)
+		for _, fault := range tierFaults(file, string(source)) {
+			t.Errorf("%s: %s", file, fault)
+		}
+	}
+
+	goFiles(t, func(file string) {
+		if path.Dir(file) != "test/repo" {
+			check(file)
+		}
+		if suite := path.Dir(file); below(suite, []string{"test/e2e"}) && strings.HasSuffix(file, "_test.go") && !slices.Contains(night, "./"+suite) {
+			t.Errorf("the night does not run %s", file)
+		}
+	})
+	modules, err := filepath.Glob("deploy/test/pods/test_*.py")
+	kit.Must(t, err)
+	for _, file := range modules {
+		check(file)
+		if name := strings.TrimSuffix(path.Base(file), ".py"); !slices.Contains(night, name) && !slices.Contains(night, name+";") {
+			t.Errorf("the night does not run %s", file)
+		}
+	}
+}
+
+func TestTierFaultsAreFound(t *testing.T) {
+	const test = "func TestA(t *testing.T) {\n\t"
+	for _, c := range []struct {
+		file, source string
+		faults       int
+	}{
+		{"test/e2e/a/a_test.go", test + "stand.Tier(t, stand.Release)\n}", 0},
+		{"test/e2e/a/a_test.go", test + "t.Parallel()\n}", 1},
+		{"proxy/a_test.go", test + "t.Parallel()\n}", 0},
+		{"proxy/a_test.go", test + "stand.Tier(t, stand.Night)\n}", 1},
+		{"deploy/test/pods/test_a.py", `TIER = "night"`, 1},
+	} {
+		if got := tierFaults(c.file, c.source); len(got) != c.faults {
+			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+}

@@ -1,0 +1,203 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+// Package overdue has the one rule that says whether the uploads of a partition are overdue, and the words for it. The
+// status page, the log, the metrics and `tiergate offsets` all use it, and the alerts have the same threshold.
+package overdue
+
+import (
+	"fmt"
+	"time"
+
+	"tiergate/internal/number"
+	"tiergate/upstream/monitor/upload"
+)
+
+// After is the default of how long a closed segment may be due for upload before its partition is overdue. A healthy broker
+// looks for closed segments every 30 seconds, and then needs time to copy them. LeastAfter is the lowest limit that can be set.
+const After, LeastAfter = 2 * time.Minute, 30 * time.Second
+
+// FetchBudget is the default, and the least, of the bytes of records that may be fetched from each leader in 30 seconds.
+const FetchBudget = 8 << 20
+
+// maxLatency is the longest response time for which TimeFor makes room.
+const maxLatency = 5 * time.Second
+
+// TimeFor returns the time limit for a series of requests to a broker that has taken latency to respond. The limit is least,
+// unless the broker is so slow that the series would never end within that time.
+func TimeFor(requests int, latency, least time.Duration) time.Duration {
+	return max(least, time.Duration(requests)*min(latency, maxLatency))
+}
+
+// These are the requests to one broker, with those that open a connection, that a whole round and a lookup beside it may need.
+const RoundRequests, LookupRequests = 32, 8
+
+// Settings change how verdicts are made. The zero value has the defaults.
+type Settings struct {
+	// After and FetchBudget replace the constants of those names.
+	After       time.Duration
+	FetchBudget int64
+	// NoAges leaves out the timestamps of pending records, each of which costs a batch.
+	NoAges bool
+	// Disks tells a tracker which brokers there are, and gets their disks. It may be nil.
+	Disks *Disks
+}
+
+// Configured is a client of the upload monitor that has Settings.
+type Configured interface{ Settings() Settings }
+
+// State says whether a partition's uploads are on time. It serves as a metric label.
+type State string
+
+const (
+	// OnTime: no closed segment has been due for longer than After. An idle partition is on time.
+	OnTime State = "on_time"
+	// Overdue: a closed segment has been due for longer than After.
+	Overdue State = "overdue"
+	// CatchingUp: closed segments wait, but copies finish, and the backlog of the partition or of its leader falls. That is
+	// an estimate, so it keeps the alerts quiet, but is no all-clear.
+	CatchingUp State = "catching_up"
+	// Delayed: the topic delays uploads with remote.copy.lag.ms or remote.copy.lag.bytes. Nothing suggests that the delay
+	// of its oldest closed segment is over, but that is not verified.
+	Delayed State = "delayed"
+	// Unknown: the partition may be on time or overdue.
+	Unknown State = "unknown"
+	// CopyDisabled: the operator has disabled uploads.
+	CopyDisabled State = "copy_disabled"
+)
+
+// States returns all states.
+func States() []State { return []State{OnTime, Overdue, CatchingUp, Delayed, Unknown, CopyDisabled} }
+
+// Verdict is what is known of a partition's uploads.
+type Verdict struct {
+	State State
+	// Due is the time for which the oldest closed segment has certainly been due for upload. It may have been longer.
+	Due time.Duration
+	// Gap is what is missing if the state is Unknown.
+	Gap Gap
+	// Sought is true if an overdue partition has no cause, but further looks may show one.
+	Sought bool
+	// Evidence has the cause. A partition can have one before it is known for how long a segment has waited.
+	Evidence
+}
+
+// Without returns the verdict on a partition whose evidence has a gap.
+func Without(gap Gap) Verdict { return Verdict{State: Unknown, Gap: gap} }
+
+// Time returns the overdue time that is shown and exported. It is 0 while no segment is expected to be uploaded, or while
+// the backlog falls.
+func (v Verdict) Time() (_ time.Duration, known bool) {
+	switch v.State {
+	case Overdue:
+		return v.Due, true
+	case OnTime: // The alerts compare the time with After, and must not fire within a longer limit.
+		return min(v.Due, After), true
+	case CatchingUp, Delayed, CopyDisabled:
+		return 0, true
+	case Unknown:
+	}
+	return 0, false
+}
+
+// By returns by how much the partition is overdue, or 0 if it is not known to be overdue.
+func (v Verdict) By() time.Duration {
+	if v.State != Overdue {
+		return 0
+	}
+	return v.Due
+}
+
+// Sample is what a client has read of a partition. A series of samples yields a Verdict.
+type Sample struct {
+	Topic             string
+	TopicID           [16]byte
+	Partition, Leader int32
+	// LeaderEpoch, and the numbers of replicas and of in-sync replicas, are those of a Metadata response.
+	LeaderEpoch, Replicas, InSync int32
+	// Latency is how long the leader took to return the end.
+	Latency time.Duration
+	// Responds is true if the leader has returned the end. Its log then has a size, even if other offsets are missing.
+	Responds bool
+	// Offsets is nil if an offset is missing.
+	Offsets *upload.Offsets
+	// Config is needed only if the offsets do not show how far the partition is uploaded. The tracker fills in the others.
+	Config        upload.Topic
+	LocalLogStart int64
+
+	// The tracker fills in the other fields. LocalBytes is the size of the leader's log, and PendingBytes an estimate of
+	// the part that is not uploaded yet. Each is nil if it is not known.
+	LocalBytes, PendingBytes *int64
+	// LogEnd is the end of the pending records, if they go on above a high watermark that stands still. Otherwise it is 0.
+	LogEnd int64
+	// Oldest is the timestamp of the first pending record, or zero.
+	Oldest time.Time
+}
+
+// Tally counts verdicts. The zero value has none.
+type Tally struct {
+	counts map[State]int
+	// Longest is the highest time by which a partition is overdue.
+	Longest time.Duration
+}
+
+// Add counts the verdict of a partition.
+func (t *Tally) Add(v Verdict) {
+	if t.counts == nil {
+		t.counts = map[State]int{}
+	}
+	t.counts[v.State]++
+	t.Longest = max(t.Longest, v.By())
+}
+
+// Count returns the number of partitions in a state.
+func (t *Tally) Count(s State) int { return t.counts[s] }
+
+// AllClear reports whether no partition is overdue, or may be. A delayed partition is the only one that is cleared without a
+// proof, because its proof would mean reading every segment.
+func (t *Tally) AllClear() bool { return t.Count(Overdue)+t.Count(Unknown)+t.Count(CatchingUp) == 0 }
+
+// By returns a text such as "by up to 18 minutes" for the partitions that are overdue.
+func (t *Tally) By() string {
+	if t.Count(Overdue) == 1 {
+		return "by " + InWords(t.Longest)
+	}
+	return "by up to " + InWords(t.Longest)
+}
+
+// Trouble returns a line such as "7 partitions are overdue, by up to 18 minutes", or "" if none is known to be overdue.
+func (t *Tally) Trouble() string {
+	switch n := t.Count(Overdue); n {
+	case 0:
+		return ""
+	case 1:
+		return "1 partition is overdue, " + t.By()
+	default:
+		return fmt.Sprintf("%s partitions are overdue, %s", number.Grouped(n), t.By())
+	}
+}
+
+// Doubt returns a line about partitions that may be overdue, or "" if their number is 0.
+func Doubt(partitions int) string {
+	switch partitions {
+	case 0:
+		return ""
+	case 1:
+		return "it is unknown whether 1 partition is overdue"
+	}
+	return fmt.Sprintf("it is unknown whether %s partitions are overdue", number.Grouped(partitions))
+}
+
+// InWords returns a duration in the largest unit of which it has two or more.
+func InWords(d time.Duration) string {
+	const day = 24 * time.Hour
+	switch {
+	case d < 2*time.Minute:
+		return fmt.Sprintf("%d s", d/time.Second)
+	case d < 2*time.Hour:
+		return fmt.Sprintf("%d minutes", d/time.Minute)
+	case d < 2*day:
+		return fmt.Sprintf("%d hours", d/time.Hour)
+	}
+	return fmt.Sprintf("%d days", d/day)
+}

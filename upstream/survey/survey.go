@@ -1,0 +1,255 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package survey
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/internal/program"
+	"tiergate/upstream/lookup"
+)
+
+// maxReadings bounds how often a partition is read: a leader change, a finding, and its confirmation.
+const maxReadings = 3
+
+// Client sends requests to a cluster. A kgo.Client is one.
+type Client interface {
+	kmsg.Requestor
+	Broker(id int) *kgo.Broker
+}
+
+// Options configure a survey.
+type Options struct {
+	// Timeout bounds one request. A broker that fails one gets no other. Default: 5 s.
+	Timeout time.Duration
+	// Pause is the time before a partition is read again. Default: 1 s, twice the time that a
+	// follower waits for a Fetch response.
+	Pause time.Duration
+	// OnRequest is called for each request, from several goroutines. Default: nothing.
+	OnRequest func()
+	// OnProgress is called during the steps that can take long, from several goroutines. Default: nothing.
+	OnProgress func(Progress)
+
+	// Node limits the survey to the partitions that have a replica there, and Read to that broker. The other
+	// replicas of those partitions are returned too. Default: all nodes.
+	Node *int32
+	// Only limits the survey to some partitions. Default: all.
+	Only func(topic string, partition int32) bool
+	// Read fetches the oldest and the newest batch that is only in remote storage, through the broker of each
+	// replica of a sample. It needs READ on the topics, and costs each broker two downloads for a replica.
+	Read bool
+	// Sample is the most replicas that one broker reads. Default: DefaultSample.
+	Sample int
+	// Transactions compares what the replicas of a partition tell a read_committed consumer. It needs READ on the
+	// topics, and costs each broker a Fetch without records.
+	Transactions bool
+	// RemoteLog compares what each replica counts as uploaded with __remote_log_metadata. It needs READ on that topic, and
+	// reads the topic from its beginning. It is the last step, so a large topic takes no time from the others.
+	RemoteLog bool
+	// Earlier is the result of an earlier survey with RemoteLog. A partition keeps that verdict about its remote log until its
+	// leader changes, which saves reading the metadata topic.
+	Earlier []*Partition
+}
+
+// Step is a part of a survey that can take long.
+type Step uint8
+
+const (
+	// ReadingSegments is Options.Read, and counts replicas.
+	ReadingSegments Step = iota
+	// ReadingMetadata is Options.RemoteLog, and counts the records of the metadata topic.
+	ReadingMetadata
+)
+
+// Progress says how far a step is.
+type Progress struct {
+	Step        Step
+	Done, Total int
+}
+
+// Take returns the partitions of topics, sorted by topic and number. It needs DESCRIBE on them.
+//
+// If some topics cannot be described, it returns the partitions of the others and an error. All
+// other faults, and the end of ctx, make replicas Unknown.
+func Take(ctx context.Context, client Client, topics []string, opts Options) ([]*Partition, error) {
+	return surveyOf(client, opts).take(ctx, topics)
+}
+
+func surveyOf(client Client, opts Options) *survey {
+	return newSurvey(client, func(id int32) kmsg.Requestor { return client.Broker(int(id)) }, opts)
+}
+
+type survey struct {
+	opts    Options
+	cluster kmsg.Requestor
+	broker  func(id int32) kmsg.Requestor
+	nodes   map[int32]*node
+	// clusterID is that of the last Metadata response, if it had one.
+	clusterID string
+}
+
+func newSurvey(cluster kmsg.Requestor, broker func(int32) kmsg.Requestor, opts Options) *survey {
+	opts.Timeout, opts.Pause = cmp.Or(opts.Timeout, 5*time.Second), cmp.Or(opts.Pause, time.Second)
+	if opts.OnRequest == nil {
+		opts.OnRequest = func() {}
+	}
+	if opts.OnProgress == nil {
+		opts.OnProgress = func(Progress) {}
+	}
+	if opts.Sample <= 0 {
+		opts.Sample = DefaultSample
+	}
+	counted := requestor(func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+		opts.OnRequest()
+		return cluster.Request(ctx, req)
+	})
+	return &survey{opts: opts, cluster: counted, broker: broker, nodes: map[int32]*node{}}
+}
+
+func (s *survey) take(ctx context.Context, topics []string) ([]*Partition, error) {
+	all, err := s.describe(ctx, topics)
+	s.verifyBrokers(ctx, all)
+	s.readOffsets(ctx, all)
+	open := slices.DeleteFunc(slices.Clone(all), func(p *Partition) bool { return !s.needsReading(p, nil) })
+	for n := 1; n < maxReadings && len(open) > 0 && program.Sleep(ctx, s.opts.Pause) == nil; n++ {
+		open = s.readAgain(ctx, open)
+	}
+	for _, p := range open {
+		for _, r := range p.Replicas {
+			if r.isFinding() && !r.confirmed {
+				r.State, r.Reason = Unknown, Changing
+			}
+		}
+	}
+	s.requireRemoteStorage(ctx, all)
+	s.explainStarts(ctx, all)
+	if s.opts.Read {
+		s.readRemote(ctx, all)
+		s.explainFailedReads(ctx, all)
+	}
+	if s.opts.Transactions {
+		s.checkTransactions(ctx, all)
+	}
+	if s.opts.RemoteLog {
+		s.readRepairConfigs(ctx, all)
+		s.checkRemoteLogs(ctx, s.adoptEarlier(all))
+		markUnread(all)
+	}
+	return all, err
+}
+
+func (r *Replica) isFinding() bool { return r.State == Damaged || r.State == Suspect }
+
+// needsReading reports whether another reading can change the result, and notes which findings
+// the reading before confirms.
+func (s *survey) needsReading(p, before *Partition) (needs bool) {
+	for _, r := range p.Replicas {
+		if r.isFinding() && before != nil && before.LeaderEpoch == p.LeaderEpoch {
+			earlier := before.Replica(r.Node)
+			r.confirmed = earlier != nil && earlier.State == r.State
+		}
+		mayPass := kerr.IsRetriable(r.Err) && s.nodes[r.Node].err == nil && r.Reason != Offline
+		needs = needs || r.isFinding() && !r.confirmed || r.Reason == Changing || mayPass
+	}
+	return needs
+}
+
+// readAgain replaces partitions by a new reading, and returns those that need another one.
+func (s *survey) readAgain(ctx context.Context, partitions []*Partition) (open []*Partition) {
+	described, _ := s.describe(ctx, topicsOf(partitions)) // partitions that are missing keep their last reading
+	var old, fresh []*Partition
+	for _, p := range partitions {
+		if i, found := slices.BinarySearchFunc(described, p, compare); found {
+			old, fresh = append(old, p), append(fresh, described[i])
+		} else {
+			open = append(open, p)
+		}
+	}
+	s.readOffsets(ctx, fresh)
+	for i, p := range old {
+		if s.needsReading(fresh[i], p) {
+			open = append(open, p)
+		}
+		*p = *fresh[i]
+	}
+	slices.SortFunc(open, compare)
+	return open
+}
+
+// metadata describes topics, and notes the brokers.
+func (s *survey) metadata(ctx context.Context, topics []string) (*kmsg.MetadataResponse, error) {
+	resp, err := lookup.Metadata(ctx, s.cluster, slices.Compact(slices.Sorted(slices.Values(topics))))
+	if err != nil {
+		return nil, err
+	}
+	s.clusterID = *cmp.Or(resp.ClusterID, new(""))
+	for _, b := range resp.Brokers {
+		if n := s.nodes[b.NodeID]; n == nil || errors.Is(n.err, errDown) {
+			s.nodes[b.NodeID] = &node{opts: &s.opts, to: s.broker(b.NodeID)}
+		}
+	}
+	return resp, nil
+}
+
+// describe returns the partitions of topics, sorted and without offsets.
+func (s *survey) describe(ctx context.Context, topics []string) ([]*Partition, error) {
+	if len(topics) == 0 {
+		return nil, nil // a request without topics would be one for all
+	}
+	resp, err := s.metadata(ctx, topics)
+	if err != nil {
+		return nil, fmt.Errorf("replicas of partitions: %w", err)
+	}
+	listed := map[int32]bool{}
+	for _, b := range resp.Brokers {
+		listed[b.NodeID] = true
+	}
+	var all []*Partition
+	for _, t := range resp.Topics {
+		name := *cmp.Or(t.Topic, new(""))
+		if t.ErrorCode != 0 {
+			err = errors.Join(err, fmt.Errorf("topic %q: %w", name, kerr.ErrorForCode(t.ErrorCode)))
+			continue
+		}
+		for _, described := range t.Partitions {
+			if s.opts.Node != nil && !slices.Contains(described.Replicas, *s.opts.Node) ||
+				s.opts.Only != nil && !s.opts.Only(name, described.Partition) {
+				continue
+			}
+			p := &Partition{
+				Topic: name, Partition: described.Partition, Leader: described.Leader, LeaderEpoch: described.LeaderEpoch, TopicID: t.TopicID,
+			}
+			for _, id := range described.Replicas {
+				offline := listed[id] && slices.Contains(described.OfflineReplicas, id)
+				p.Replicas = append(p.Replicas, &Replica{Node: id, InSync: slices.Contains(described.ISR, id), Lag: -1, offline: offline})
+				if s.nodes[id] == nil {
+					s.nodes[id] = &node{err: errDown}
+				}
+			}
+			all = append(all, p)
+		}
+	}
+	slices.SortFunc(all, compare)
+	return all, err
+}
+
+func compare(a, b *Partition) int { return a.id().Compare(b.id()) }
+
+// topicsOf returns the topics of sorted partitions.
+func topicsOf(partitions []*Partition) []string {
+	var topics []string
+	for _, p := range partitions {
+		topics = append(topics, p.Topic)
+	}
+	return slices.Compact(topics)
+}
