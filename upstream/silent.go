@@ -15,7 +15,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/upstream/firstbyte"
 	"tiergate/upstream/lookup"
 )
 
@@ -145,7 +144,7 @@ func (s *silence) dial(ctx context.Context, network, address string) (net.Conn, 
 		s.failed(address, time.Since(began))
 		return nil, err
 	}
-	return guardedConn{firstbyte.Watch(ctx, conn), s, address}, nil
+	return guardedConn{lookup.WatchFetches(ctx, conn), s, address}, nil
 }
 
 // guardedConn fails writes to a silent broker at once, so that a client need not wait for the timeout that another

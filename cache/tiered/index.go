@@ -7,8 +7,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-
-	"tiergate/cache/remoterecord"
 )
 
 // Limits bound the memory of an Index. Zero values mean the defaults.
@@ -142,19 +140,19 @@ func (x *Index) Apply(source int32, offset int64, value []byte) error {
 		x.Fail(source, fmt.Errorf("offset %d: %w", offset, err))
 		return err
 	}
-	if r.Key == remoterecord.KeyPartitionDelete {
+	if r.Key == KeyPartitionDelete {
 		return nil // No version of Kafka writes this record, and nobody looks up the id of a deleted topic.
 	}
 	astray := MetadataPartition(r.Topic, r.Partition, len(x.sources)) != source
 	p := x.partitions[partitionID{r.Topic, r.Partition}]
-	if p == nil && (astray || r.Key == remoterecord.KeySegment) {
+	if p == nil && (astray || r.Key == KeySegment) {
 		p = x.add(partitionID{r.Topic, r.Partition})
 	}
 	switch {
 	case p == nil: // no room, or an update of a segment that is not in flight
 	case astray:
 		p.lost = true // Records in different metadata partitions have no known order.
-	case r.Key == remoterecord.KeySegment:
+	case r.Key == KeySegment:
 		x.begin(p, r)
 	default:
 		x.update(p, r)
@@ -211,7 +209,7 @@ func (x *Index) update(p *partition, r *record) {
 		return
 	}
 	f, ok := x.take(p, r.Segment)
-	if r.State == remoterecord.CopyFinished {
+	if r.State == CopyFinished {
 		if ok {
 			x.finish(p, f)
 		} else {

@@ -6,8 +6,6 @@ package tiered
 import (
 	"cmp"
 	"slices"
-
-	"tiergate/cache/remoterecord"
 )
 
 // UUID is a Kafka Uuid, most significant byte first.
@@ -21,11 +19,9 @@ type EpochOffset struct {
 
 // record is a metadata record. Its own fields are set only for a record that begins a segment.
 type record struct {
-	remoterecord.Record
+	Record
 	// highest has the segment's last offset in each of its leader epochs, sorted by epoch.
 	highest []EpochOffset
-	// starts has the segment's first offset in each of its leader epochs, in any order.
-	starts []EpochOffset
 }
 
 // parse reads the value of a record into r, and reuses the slices of r.
@@ -33,11 +29,7 @@ func parse(value []byte, r *record) error {
 	if err := r.Parse(value); err != nil {
 		return err
 	}
-	r.starts = r.starts[:0]
-	for _, e := range r.Epochs {
-		r.starts = append(r.starts, EpochOffset(e))
-	}
-	r.highest = ends(append(r.highest[:0], r.starts...), r.End)
+	r.highest = ends(append(r.highest[:0], r.Epochs...), r.End)
 	return nil
 }
 

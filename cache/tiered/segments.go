@@ -9,8 +9,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-
-	"tiergate/cache/remoterecord"
 )
 
 // Segments.Log returns these errors if the segments of a partition form no log.
@@ -123,18 +121,18 @@ func (x *Segments) Apply(value []byte) error {
 	segments := x.partitions[partitionID{r.Topic, r.Partition}]
 	switch known := segments[r.Segment]; {
 	case segments == nil:
-	case r.Key == remoterecord.KeyPartitionDelete:
+	case r.Key == KeyPartitionDelete:
 		x.room += len(segments)
 		clear(segments)
-	case r.Key == remoterecord.KeySegment && known == nil && r.End >= x.from[partitionID{r.Topic, r.Partition}]:
+	case r.Key == KeySegment && known == nil && r.End >= x.from[partitionID{r.Topic, r.Partition}]:
 		if x.room--; x.room < 0 {
 			return ErrFull
 		}
 		epochs, err := r.epochs()
 		segments[r.Segment] = &remoteSegment{epochs: epochs, start: r.Start, end: r.End, maxTimestamp: r.MaxTimestamp}
 		return err
-	case r.Key == remoterecord.KeySegment || known == nil: // The record was sent twice, or its segment is deleted or ignored.
-	case r.State == remoterecord.CopyFinished:
+	case r.Key == KeySegment || known == nil: // The record was sent twice, or its segment is deleted or ignored.
+	case r.State == CopyFinished:
 		known.finished = true
 	default:
 		delete(segments, r.Segment)
@@ -149,12 +147,12 @@ func (x *Segments) Apply(value []byte) error {
 
 // epochs returns the leader epochs that have records in the segment (RemoteLogManager.buildFilteredLeaderEpochMap).
 func (r *record) epochs() ([]EpochOffset, error) {
-	slices.SortFunc(r.starts, func(a, b EpochOffset) int { return cmp.Compare(a.Epoch, b.Epoch) })
+	slices.SortFunc(r.Epochs, func(a, b EpochOffset) int { return cmp.Compare(a.Epoch, b.Epoch) })
 	var epochs []EpochOffset
-	for i, e := range r.starts {
+	for i, e := range r.Epochs {
 		next := EpochOffset{math.MaxInt32, r.End + 1}
-		if i+1 < len(r.starts) {
-			next = r.starts[i+1]
+		if i+1 < len(r.Epochs) {
+			next = r.Epochs[i+1]
 		}
 		if e.Epoch < 0 || e.Offset < r.Start || e.Offset > next.Offset || e.Epoch == next.Epoch {
 			return nil, fmt.Errorf("remote log metadata record: leader epoch %d at offset %d in the segment from %d to %d", e.Epoch, e.Offset, r.Start, r.End)

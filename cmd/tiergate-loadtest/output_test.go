@@ -11,17 +11,17 @@ import (
 
 	"tiergate/loadtest/report"
 	"tiergate/loadtest/rig/sim"
-	"tiergate/test/kit"
+	"tiergate/test/kit/stand"
 )
 
 // existing starts a simulated cluster, and returns it with the arguments that run a scenario of this duration on it.
 func existing(t *testing.T, out, duration string) (c *sim.Cluster, args []string) {
 	t.Helper()
 	c, err := sim.New(sim.Options{Brokers: 1})
-	kit.Must(t, err)
+	stand.Must(t, err)
 	t.Cleanup(c.Close)
 	file := filepath.Join(t.TempDir(), "s.yaml")
-	kit.Must(t, os.WriteFile(file, []byte(`name: s
+	stand.Must(t, os.WriteFile(file, []byte(`name: s
 topics: [{name: shared}]
 targets: [{kind: direct}]
 phases: [{name: p, duration: `+duration+`, workloads: [{kind: produce, rate: 50, partitions: 1, in_flight: 100}]}]`), 0o600))
@@ -37,7 +37,7 @@ func TestLastResultStaysUntilThereIsANewOne(t *testing.T) {
 		c.SetDisk(0, sim.Disk{UsableBytes: free, TotalBytes: 1 << 40})
 		code, _, errs := command(t, args...)
 		r, err := report.ReadFile(filepath.Join(out, "report.json"))
-		kit.Must(t, err)
+		stand.Must(t, err)
 		_, err = os.Stat(log)
 		said := strings.Contains(errs, "keeps the report and the logs of an earlier run")
 		if code != wantCode || r.Result.Outcome != wantOutcome || (err == nil) != wantKept || said != wantKept {
@@ -46,7 +46,7 @@ func TestLastResultStaysUntilThereIsANewOne(t *testing.T) {
 		if _, err := os.Stat(filepath.Join(out, newLogsName)); (err == nil) != wantKept {
 			t.Errorf("the directory for new logs: %v", err)
 		}
-		kit.Must(t, os.WriteFile(log, nil, 0o600))
+		stand.Must(t, os.WriteFile(log, nil, 0o600))
 	}
 	const full, empty = 1000, 1 << 30
 	f(full, 1, report.Incomplete, false)
@@ -60,10 +60,10 @@ func TestAReportWithoutItsJSONStays(t *testing.T) {
 	c, args := existing(t, out, "500ms")
 	c.SetDisk(0, sim.Disk{UsableBytes: 1000, TotalBytes: 1 << 40})
 	page := filepath.Join(out, "report.html")
-	kit.Must(t, os.WriteFile(page, []byte("earlier"), 0o600))
+	stand.Must(t, os.WriteFile(page, []byte("earlier"), 0o600))
 	code, _, errs := command(t, args...)
 	got, err := os.ReadFile(page)
-	kit.Must(t, err)
+	stand.Must(t, err)
 	if code != 1 || string(got) != "earlier" {
 		t.Errorf("exit code %d, and the page has %d bytes\n%s", code, len(got), errs)
 	}
@@ -76,15 +76,15 @@ func TestOnlyACompleteRunGoesIntoTheDocument(t *testing.T) {
 		dir := t.TempDir()
 		file := filepath.Join(dir, "s.yaml")
 		doc := filepath.Join(dir, "doc.md")
-		kit.Must(t, os.WriteFile(doc, []byte(page), 0o600))
-		kit.Must(t, os.WriteFile(file, []byte(`name: s
+		stand.Must(t, os.WriteFile(doc, []byte(page), 0o600))
+		stand.Must(t, os.WriteFile(file, []byte(`name: s
 clusters: [{kind: sim}]
 targets: [{kind: direct}]
 phases: [{name: p, duration: 500ms, workloads: [{name: w, rate: 50, partitions: 1, in_flight: 100, `+workload+`}]}]
 bounds: [`+bounds+`]`), 0o600))
 		code, _, errs := command(t, "run", file, "--out", dir, "--doc", doc)
 		got, err := os.ReadFile(doc)
-		kit.Must(t, err)
+		stand.Must(t, err)
 		written := string(got) != page
 		if code != 2 || written != wantWritten || strings.Contains(errs, "stays as it is") == wantWritten {
 			t.Errorf("exit code %d, and the document is\n%s\n%s", code, got, errs)

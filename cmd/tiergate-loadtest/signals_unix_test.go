@@ -18,7 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/loadtest/report"
-	"tiergate/test/kit"
+	"tiergate/test/kit/stand"
 )
 
 // A closed terminal sends SIGHUP, and ends the reader of the output too.
@@ -30,22 +30,22 @@ func TestHangupCleansUp(t *testing.T) {
 	c, args := existing(t, out, "5m")
 	cmd := exec.CommandContext(t.Context(), "tiergate-loadtest", args...)
 	progress, err := cmd.StderrPipe()
-	kit.Must(t, err)
-	kit.Must(t, cmd.Start())
+	stand.Must(t, err)
+	stand.Must(t, cmd.Start())
 	lines := bufio.NewScanner(progress)
 	for lines.Scan() && !strings.HasPrefix(lines.Text(), "phase p") {
 		t.Log(lines.Text())
 	}
-	kit.Must(t, progress.Close())
-	kit.Must(t, cmd.Process.Signal(syscall.SIGHUP))
+	stand.Must(t, progress.Close())
+	stand.Must(t, cmd.Process.Signal(syscall.SIGHUP))
 	if err := cmd.Wait(); cmd.ProcessState.ExitCode() != 2 {
 		t.Fatalf("%v, want exit code 2", err)
 	}
 
 	r, err := report.ReadFile(filepath.Join(out, "report.json"))
-	kit.Must(t, err)
+	stand.Must(t, err)
 	client, err := kgo.NewClient(kgo.SeedBrokers(c.Addresses()...))
-	kit.Must(t, err)
+	stand.Must(t, err)
 	defer client.Close()
 	topics, err := kadm.NewClient(client).ListTopics(t.Context())
 	if err != nil || len(topics) > 0 || !r.Interrupted {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"tiergate/cmd/tiergate/manual"
 	"tiergate/cmd/tiergate/server/host"
 	"tiergate/internal/program"
 )
@@ -75,7 +74,7 @@ Examples:
 
 // Run prints the script.
 func (c *CompletionCmd) Run(ctx *kong.Context, streams *Streams) error {
-	script, err := manual.Completion(ctx.Model, c.Shell)
+	script, err := completionScript(ctx.Model, c.Shell)
 	if err != nil {
 		return err
 	}
@@ -88,6 +87,6 @@ type ManCmd struct{}
 
 // Run prints the manual page.
 func (c *ManCmd) Run(ctx *kong.Context, streams *Streams) error {
-	_, err := io.WriteString(streams.Out, manual.Page(ctx.Model, build().Version))
+	_, err := io.WriteString(streams.Out, manualPage(ctx.Model, build().Version))
 	return err
 }

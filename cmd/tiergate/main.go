@@ -15,9 +15,9 @@ import (
 	"slices"
 
 	"tiergate/cmd/tiergate/inspect/bootstrap"
-	"tiergate/cmd/tiergate/output"
 	"tiergate/cmd/tiergate/server/gateway"
 	"tiergate/cmd/tiergate/server/host"
+	"tiergate/internal/output"
 	"tiergate/internal/program"
 )
 

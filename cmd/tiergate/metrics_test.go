@@ -24,7 +24,7 @@ import (
 	"tiergate/test/kit/fixture"
 )
 
-var update = flag.Bool("update", false, "write docs/metrics.md and deploy/monitoring/metrics.txt")
+var update = flag.Bool("update", false, "write docs/metrics.md, deploy/monitoring/metrics.txt and testdata/manual")
 
 const (
 	metricsDoc = "../../docs/metrics.md"

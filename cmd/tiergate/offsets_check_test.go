@@ -19,7 +19,7 @@ import (
 	"tiergate/internal/program"
 	"tiergate/loadtest/rig/sim"
 	"tiergate/loadtest/rig/tierlog"
-	"tiergate/test/kit"
+	"tiergate/test/kit/stand"
 )
 
 const exitLate, exitCannotTell = 4, 5
@@ -52,8 +52,8 @@ func TestCheckOfAHungCopy(t *testing.T) {
 	const healthy = `^No partition is overdue\. 7 of 7 partitions are on time\. [.\d]+ KiB are not uploaded yet\. The fullest disk is node 0's, at 90 %\.\n$`
 	wantCheck(t, cluster, program.ExitOK, healthy)
 
-	kit.Must(t, cluster.MoveLeader("orders", 0, 0))
-	kit.Must(t, cluster.StartCopy("orders", 0, 18*time.Minute))
+	stand.Must(t, cluster.MoveLeader("orders", 0, 0))
+	stand.Must(t, cluster.StartCopy("orders", 0, 18*time.Minute))
 	wantCheck(t, cluster, exitLate, `^1 of 7 partitions is overdue, by \d\d minutes\. (?s:.*)\n\nCause copy_hangs, 1 partition:\n`+
 		`  orders-0 on node 0: one copy has been running for \d\d minutes\.\nMove the .*\nNext:\n1\. .* to node 1, .*\n    .*"replicas":\[1,0,2\].*\n`+
 		`.*\n    .*"replicas":\[0,1,2\]`)
@@ -63,7 +63,7 @@ func TestCheckOfAHungCopy(t *testing.T) {
 	got := map[string]string{}
 	for line := range strings.Lines(rows) {
 		var row map[string]any
-		kit.Must(t, json.Unmarshal([]byte(line), &row))
+		stand.Must(t, json.Unmarshal([]byte(line), &row))
 		got[fmt.Sprint(row["topic"], "-", row["partition"])] = fmt.Sprint(row["state"], " ", row["cause"], " ", row["overdue"], " ", row["next_step"] != nil)
 	}
 	for partition, want := range map[string]string{
@@ -80,14 +80,14 @@ func TestCheckOfAHungCopy(t *testing.T) {
 		t.Errorf("without --check: exit code %d, want 0 and no verdict\n%s", code, out)
 	}
 
-	kit.Must(t, cluster.Update("orders", 0, func(l *tierlog.Log) { l.Upload(l.LogEnd() - 1) }))
+	stand.Must(t, cluster.Update("orders", 0, func(l *tierlog.Log) { l.Upload(l.LogEnd() - 1) }))
 	wantCheck(t, cluster, program.ExitOK, healthy)
 }
 
 func TestCheckNamesTheFullDiskOfAFollower(t *testing.T) {
 	t.Parallel()
 	cluster := sampleCluster(t, sim.Kafka43)
-	kit.Must(t, cluster.MoveLeader("clicks", 0, 0))
+	stand.Must(t, cluster.MoveLeader("clicks", 0, 0))
 	cluster.SetDisk(2, sim.Disk{UsableBytes: 1 << 30, TotalBytes: 100 << 30})
 	wantCheck(t, cluster, program.ExitOK, `node 2's, at 99 %\.\nA disk of node 2 is nearly full: /mem/kfake has 1\.0 GiB free, of 100 GiB\.\n$`, "-t", "clicks")
 }
@@ -96,8 +96,8 @@ func TestCheckNamesTheFullDiskOfAFollower(t *testing.T) {
 func TestCheckMovesNoLeaderToADamagedReplica(t *testing.T) {
 	t.Parallel()
 	cluster := sampleCluster(t, sim.Kafka41)
-	kit.Must(t, cluster.MoveLeader("orders", 0, 0))
-	kit.Must(t, cluster.StartCopy("orders", 0, time.Hour))
+	stand.Must(t, cluster.MoveLeader("orders", 0, 0))
+	stand.Must(t, cluster.StartCopy("orders", 0, time.Hour))
 	damaged := tierlog.New(0)
 	damaged.SetRemoteStorage(codec.RemoteStorageEnabled)
 	damaged.Append(4200)
@@ -105,10 +105,10 @@ func TestCheckMovesNoLeaderToADamagedReplica(t *testing.T) {
 	damaged.DeleteLocal(4200)
 	damaged.LoseEpochs()
 	damaged.Append(1000)
-	kit.Must(t, cluster.SetReplica("orders", 0, 1, damaged))
+	stand.Must(t, cluster.SetReplica("orders", 0, 1, damaged))
 	wantCheck(t, cluster, exitLate, `to node 2, .*\n    .*"replicas":\[2,0,1\]`, "-t", "orders")
 
-	kit.Must(t, cluster.SetOutOfSync("orders", 0, 2))
+	stand.Must(t, cluster.SetOutOfSync("orders", 0, 2))
 	out, _ := wantCheck(t, cluster, exitLate, `No other replica of orders-0 is known to be in sync and intact`, "-t", "orders")
 	if strings.Contains(out, "\n    ") {
 		t.Errorf("want no command:\n%s", out)
@@ -163,12 +163,12 @@ func noting(f func()) writerFunc {
 func TestCheckWaitsForAVerdict(t *testing.T) {
 	t.Parallel()
 	cluster := sampleCluster(t, sim.Kafka43)
-	kit.Must(t, cluster.Update("orders", 0, func(l *tierlog.Log) { l.Restart(5) }))
+	stand.Must(t, cluster.Update("orders", 0, func(l *tierlog.Log) { l.Restart(5) }))
 	wantCheck(t, cluster, exitCannotTell, `orders-0 on node \d: the leader does not know what is uploaded`, "-t", "orders", "--timeout", "5s")
 
 	ctx := within(t)
 	var out strings.Builder
-	learn := noting(func() { kit.Must(t, cluster.Update("orders", 0, (*tierlog.Log).LearnRemote)) })
+	learn := noting(func() { stand.Must(t, cluster.Update("orders", 0, (*tierlog.Log).LearnRemote)) })
 	code := run([]string{"offsets", "-b", cluster.Addresses()[0], "--check", "--every", "100ms"}, program.Stop{Soon: ctx, Now: ctx}, &out, learn)
 	if code != program.ExitOK {
 		t.Errorf("exit code %d, want 0\n%s", code, &out)
@@ -180,7 +180,7 @@ func TestCheckNamesAFullDiskBeforeItWaits(t *testing.T) {
 	t.Parallel()
 	cluster := sampleCluster(t, sim.Kafka43)
 	cluster.SetDisk(2, sim.Disk{UsableBytes: 1 << 30, TotalBytes: 100 << 30})
-	kit.Must(t, cluster.Update("orders", 0, func(l *tierlog.Log) { l.Restart(5) }))
+	stand.Must(t, cluster.Update("orders", 0, func(l *tierlog.Log) { l.Restart(5) }))
 	_, notes := wantCheck(t, cluster, exitCannotTell, `A disk of node 2 is nearly full`, "-t", "orders", "--timeout", "5s")
 	const want = "note: A disk of node 2 is nearly full: /mem/kfake has 1.0 GiB free, of 100 GiB.\nnote: waiting for up to "
 	if !strings.HasPrefix(notes, want) || strings.Count(notes, "nearly full") != 1 {
@@ -210,7 +210,7 @@ func TestOffsetsThatCannotBeComputed(t *testing.T) {
 func TestOffsetsFollowALeaderThatMoves(t *testing.T) {
 	t.Parallel()
 	cluster := sampleCluster(t, sim.Kafka41)
-	kit.Must(t, cluster.MoveLeader("clicks", 0, 0))
+	stand.Must(t, cluster.MoveLeader("clicks", 0, 0))
 	cluster.Kfake().ControlKey(int16(kmsg.ListOffsets), func(kmsg.Request) (kmsg.Response, error, bool) {
 		cluster.Kfake().DropControl()
 		cluster.Kfake().SleepControl(func() { _ = cluster.MoveLeader("clicks", 0, 1) })

@@ -13,12 +13,12 @@ import (
 
 	"tiergate/cmd/tiergate/inspect/bootstrap"
 	"tiergate/cmd/tiergate/inspect/check"
-	"tiergate/cmd/tiergate/output"
 	"tiergate/cmd/tiergate/server/admin"
 	"tiergate/cmd/tiergate/server/gateway"
 	"tiergate/cmd/tiergate/server/handover"
 	"tiergate/config"
 	"tiergate/config/loginconfig"
+	"tiergate/internal/output"
 	"tiergate/internal/program"
 	"tiergate/proxy"
 )

@@ -14,9 +14,9 @@ import (
 
 	"go.uber.org/goleak"
 
-	"tiergate/cmd/tiergate/output"
 	"tiergate/cmd/tiergate/server/gateway"
 	"tiergate/config"
+	"tiergate/internal/output"
 	"tiergate/internal/program"
 	"tiergate/loadtest/rig/sim"
 	"tiergate/proxy"

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 	"tiergate/loadtest/report"
 	"tiergate/loadtest/rig/cluster"
 	"tiergate/loadtest/rig/kafka"
@@ -94,7 +94,7 @@ func MeasureRebuild(ctx context.Context, o RebuildOptions) (rows []Rebuilt, err 
 		{Name: "local", Partitions: 15, Replicas: replicas, Bytes: filled, SegmentBytes: largeSegment},
 		{Name: "tiered", Partitions: 45, Replicas: replicas, Bytes: filled, SegmentBytes: largeSegment, LocalBytes: size - 2*largeSegment},
 	}
-	log.Info("filling topics", "kafka", o.Version, "size", number.Bytes(60*size))
+	log.Info("filling topics", "kafka", o.Version, "size", output.Bytes(60*size))
 	if err := l.Fill(ctx, topics...); err != nil {
 		return nil, err
 	}
@@ -108,7 +108,7 @@ func MeasureRebuild(ctx context.Context, o RebuildOptions) (rows []Rebuilt, err 
 		if err := row.measure(ctx, l, topics, log); err != nil {
 			return rows, fmt.Errorf("%s: %w\n%s", way, err, l.Node(lostNode).LogTail())
 		}
-		log.Info("in sync", "way", string(way), "backlog", number.Bytes(row.BacklogBytes), "sent", number.Bytes(row.SentBytes),
+		log.Info("in sync", "way", string(way), "backlog", output.Bytes(row.BacklogBytes), "sent", output.Bytes(row.SentBytes),
 			"took", row.InSync.Round(time.Millisecond).String())
 		if way == NoProxy {
 			rows = slices.Insert(rows, 0, row) // the control
@@ -224,12 +224,12 @@ func RebuildTable(rows []Rebuilt) report.Table {
 	}
 	var backlogs []string
 	for _, r := range rows {
-		backlogs = append(backlogs, number.Bytes(r.BacklogBytes))
+		backlogs = append(backlogs, output.Bytes(r.BacklogBytes))
 		if r.Way == Prepared {
 			t.Text += fmt.Sprintf(" Before that, tiergate prepare took %.1f s on %s.", r.Preparation.Seconds(), r.Kafka)
 		}
 		t.Rows = append(t.Rows, []string{
-			r.Kafka, string(r.Way), number.Grouped(r.SentBytes >> 20), number.Grouped(r.PendingBytes >> 20),
+			r.Kafka, string(r.Way), output.Grouped(r.SentBytes >> 20), output.Grouped(r.PendingBytes >> 20),
 			fmt.Sprintf("%.2f", float64(r.SentBytes)/float64(r.PendingBytes)),
 			fmt.Sprintf("%.1f", r.InSync.Seconds()), fmt.Sprintf("%.1f", (r.InSync - r.BrokerStart).Seconds()),
 		})

@@ -13,7 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 	"tiergate/loadtest/rig/kafka"
 	"tiergate/loadtest/rig/replication"
 )
@@ -52,7 +52,7 @@ func ShowPrepare(ctx context.Context, o PrepareOptions) error {
 	t := newTopic(cluster, client, shownTopic, Case{
 		shape: s, configs: partLocal(((shownSegments-1)*s.segmentBatches + s.activeBatches) * headlineBatchBytes),
 	})
-	ofBatches := func(n int) string { return number.Bytes(int(s.partitions) * n * headlineBatchBytes) }
+	ofBatches := func(n int) string { return output.Bytes(int(s.partitions) * n * headlineBatchBytes) }
 	fmt.Fprintf(o.Out, "Writing %d partitions: %s that the leader uploads, and %s that it does not upload yet.\n",
 		s.partitions, ofBatches(shownSegments*s.segmentBatches), ofBatches(s.activeBatches))
 	if err := steps(create, segments(shownSegments), active, uploaded(int64(s.segmentBatches)*s.batchRecords))(ctx, t); err != nil {
@@ -78,12 +78,12 @@ func ShowPrepare(ctx context.Context, o PrepareOptions) error {
 	_, err = fmt.Fprintf(o.Out, "\n%-18s %12s %12s  %s\n%s%s\nAs leader, the prepared broker delivers the same %s records as the other one.\n"+
 		"The remote storage is a local directory, and no network limits the copy.\n",
 		"", "FROM OFFSET", "COPIED", "IN SYNC AFTER IT WAS READY",
-		shownRow("Kafka alone", alone), shownRow(string(Prepared), prepared), number.Grouped(int64(s.partitions)*t.end))
+		shownRow("Kafka alone", alone), shownRow(string(Prepared), prepared), output.Grouped(int64(s.partitions)*t.end))
 	return err
 }
 
 func shownRow(way string, r Row) string {
-	return fmt.Sprintf("%-18s %12d %12s  %.1f s\n", way, r.Start, number.Bytes(r.CopiedBytes), (r.CaughtUp - r.BrokerStart).Seconds())
+	return fmt.Sprintf("%-18s %12d %12s  %.1f s\n", way, r.Start, output.Bytes(r.CopiedBytes), (r.CaughtUp - r.BrokerStart).Seconds())
 }
 
 // launchPair starts two brokers that replicate directly. The first is the controller too.

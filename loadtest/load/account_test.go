@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/loadtest/report"
-	"tiergate/test/kit"
+	"tiergate/test/kit/stand"
 )
 
 func wantOutcome(t *testing.T, r *report.Run, err error, outcome report.Outcome, texts ...string) {
@@ -41,7 +41,7 @@ func TestEventsThatDoNothingMakeARunIncomplete(t *testing.T) {
 		t.Helper()
 		text := "phases: [{name: p, duration: 500ms, faults: [" + faults + "], workloads: [{rate: 50, partitions: 1, in_flight: 100, " + workload + "}]}]"
 		s, err := Parse("s.yaml", []byte("name: s\nclusters: [{kind: sim}]\ntargets: [{kind: tiergate}]\n"+text))
-		kit.Must(t, err)
+		stand.Must(t, err)
 		r, err := Run(t.Context(), Options{Scenario: s, Progress: newLogProgress(t, nil)})
 		wantOutcome(t, r, err, outcome, texts...)
 	}
@@ -119,9 +119,9 @@ func TestDoubtsAboutATurnReachCompare(t *testing.T) {
 		u.account(why)
 
 		var stored bytes.Buffer
-		kit.Must(t, report.WriteJSON(&stored, u.report))
+		stand.Must(t, report.WriteJSON(&stored, u.report))
 		r, err := report.ReadJSON(&stored)
-		kit.Must(t, err)
+		stand.Must(t, err)
 		if notes := strings.Join(report.Compare(r, r).Notes, "\n"); !strings.Contains(notes, want) {
 			t.Errorf("the notes lack %q:\n%s", want, notes)
 		}

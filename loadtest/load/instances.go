@@ -12,7 +12,6 @@ import (
 	"strings"
 	"sync"
 
-	"tiergate/loadtest/rig/balancer"
 	"tiergate/loadtest/rig/fault"
 	"tiergate/loadtest/rig/gate"
 	"tiergate/loadtest/rig/kafka"
@@ -24,7 +23,7 @@ import (
 // its address from the start, and begins to use it when its health check passes.
 type instances struct {
 	target   *target
-	balancer balancer.Balancer
+	balancer gate.Balancer
 
 	mu    sync.Mutex // one instance starts or stops at a time
 	gates []*gate.Gate
@@ -41,13 +40,13 @@ func newInstances(ctx context.Context, t *target, o gate.Options, upstream strin
 	if err != nil {
 		return nil, err
 	}
-	n := &instances{target: t, balancer: balancer.Balancer{Ports: front.ports, Stats: stats[0]}}
+	n := &instances{target: t, balancer: gate.Balancer{Ports: front.ports, Stats: stats[0]}}
 	for i := range t.spec.Instances + 1 {
 		ports, err := kafka.FreePorts(1 + len(front.ports))
 		if err != nil {
 			return nil, err
 		}
-		server := balancer.Server{Admin: ports[0], Ports: ports[1:]}
+		server := gate.BalancerServer{Admin: ports[0], Ports: ports[1:]}
 		o.Folder, o.Admin = filepath.Join(t.folder, fmt.Sprintf("instance-%d", i)), kafka.Loopback(server.Admin)
 		o.Config = upstream + front.listener(server.Ports) + t.spec.moreConfig()
 		if err := os.MkdirAll(o.Folder, 0o755); err != nil {

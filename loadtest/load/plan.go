@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"strings"
 
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 )
 
 // Plan describes what Run would do with these options, or returns the error with which Run would
@@ -24,11 +24,11 @@ func Plan(o Options) (string, error) {
 		if d := s.demandOn(c.Name, s.Topics); c.Kind == ClusterExisting && d.bytes > 0 {
 			peak := d.peak(s.windows(c.Name, defaultDeleteDelay))
 			if o.WriteLimit > 0 && float64(o.WriteLimit) < peak {
-				return "", fmt.Errorf("--write-limit is too small: the run needs at least %s on cluster %s", number.Bytes(peak), c.Name)
+				return "", fmt.Errorf("--write-limit is too small: the run needs at least %s on cluster %s", output.Bytes(peak), c.Name)
 			}
-			fmt.Fprintf(&b, "cluster %s: the run needs a write limit of at least %s\n", c.Name, number.Bytes(peak))
+			fmt.Fprintf(&b, "cluster %s: the run needs a write limit of at least %s\n", c.Name, output.Bytes(peak))
 			if peak < d.bytes {
-				fmt.Fprintf(&b, "cluster %s: if its free space is unknown, deleted topics count too, and the run needs %s\n", c.Name, number.Bytes(d.bytes))
+				fmt.Fprintf(&b, "cluster %s: if its free space is unknown, deleted topics count too, and the run needs %s\n", c.Name, output.Bytes(d.bytes))
 			}
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/loadtest/load/budget"
-	"tiergate/loadtest/rig/transaction"
+	"tiergate/loadtest/rig/kafka"
 )
 
 // producer sends numbered records to one topic. Acknowledged records and values are reused, so
@@ -276,7 +276,7 @@ func (p *producer) transaction(ctx context.Context, stop <-chan struct{}, pace *
 	if len(sent) == 0 {
 		err = p.client.EndTransaction(ctx, end)
 	} else if err == nil {
-		err = transaction.End(ctx, p.client, p.topic, end)
+		err = kafka.EndTransaction(ctx, p.client, p.topic, end)
 	}
 	if err != nil {
 		return open, fmt.Errorf("end a transaction: %w", err)

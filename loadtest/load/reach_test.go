@@ -19,7 +19,7 @@ import (
 	"tiergate/loadtest/rig/authority"
 	"tiergate/loadtest/rig/kafka"
 	"tiergate/loadtest/rig/sim"
-	"tiergate/test/kit"
+	"tiergate/test/kit/stand"
 	"tiergate/upstream/login"
 )
 
@@ -48,15 +48,15 @@ func (l advertising) Addr() net.Addr { return l.address }
 // means plaintext.
 func startForwarded(t *testing.T, advertised string, config *tls.Config) (listens string) {
 	address, err := net.ResolveTCPAddr("tcp", advertised)
-	kit.Must(t, err)
+	stand.Must(t, err)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	kit.Must(t, err)
+	stand.Must(t, err)
 	if config != nil {
 		l = tls.NewListener(l, config)
 	}
 	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.ClusterID("forwarded"),
 		kfake.ListenFn(func(string, string) (net.Listener, error) { return advertising{l, address}, nil }))
-	kit.Must(t, err)
+	stand.Must(t, err)
 	t.Cleanup(c.Close)
 	return l.Addr().String()
 }
@@ -64,7 +64,7 @@ func startForwarded(t *testing.T, advertised string, config *tls.Config) (listen
 func forward(t *testing.T, advertised, dialed string) config.ConnectTo {
 	hostPort := func(address string) config.HostPort {
 		host, port, err := parse.Address(address)
-		kit.Must(t, err)
+		stand.Must(t, err)
 		return config.HostPort{Host: host, Port: port}
 	}
 	return config.ConnectTo{hostPort(advertised): hostPort(dialed)}
@@ -73,7 +73,7 @@ func forward(t *testing.T, advertised, dialed string) config.ConnectTo {
 func runForwarded(t *testing.T, o Options) (*report.Run, error) {
 	var err error
 	o.Scenario, err = Parse("forwarded.yaml", []byte(forwardedScenario))
-	kit.Must(t, err)
+	stand.Must(t, err)
 	o.Progress = newLogProgress(t, nil)
 	return Run(t.Context(), o)
 }
@@ -82,12 +82,12 @@ func runForwarded(t *testing.T, o Options) (*report.Run, error) {
 func TestConnectToOnBothRoutes(t *testing.T) {
 	const advertised = "127.0.0.2:1"
 	ca, err := authority.New("brokers")
-	kit.Must(t, err)
+	stand.Must(t, err)
 	pair, err := ca.Issue(authority.Leaf{Name: "broker", Hosts: []string{"127.0.0.2"}})
-	kit.Must(t, err)
+	stand.Must(t, err)
 	block, _ := pem.Decode(ca.PEM())
 	root, err := x509.ParseCertificate(block.Bytes)
-	kit.Must(t, err)
+	stand.Must(t, err)
 	listens := startForwarded(t, advertised, &tls.Config{Certificates: []tls.Certificate{pair.TLS()}})
 
 	as := login.Login{TLS: &login.TLS{CAs: []*x509.Certificate{root}}}
@@ -98,7 +98,7 @@ func TestConnectToOnBothRoutes(t *testing.T) {
 	}
 
 	r, err := runForwarded(t, Options{Cluster: advertised, ConnectTo: forward(t, advertised, listens), Login: as})
-	kit.Must(t, err)
+	stand.Must(t, err)
 	if r.Result.Outcome != report.Passed || len(r.Targets) != 2 {
 		t.Errorf("%s with %d targets: %v", r.Result.Outcome, len(r.Targets), r.Result.Reasons)
 	}
@@ -106,10 +106,10 @@ func TestConnectToOnBothRoutes(t *testing.T) {
 
 func TestAdvertisedAddressThatMisleads(t *testing.T) {
 	other, err := sim.New(sim.Options{Brokers: 1})
-	kit.Must(t, err)
+	stand.Must(t, err)
 	defer other.Close()
 	ports, err := kafka.FreePorts(2)
-	kit.Must(t, err)
+	stand.Must(t, err)
 	closed, deadForward := kafka.Loopback(ports[0]), kafka.Loopback(ports[1])
 
 	f := func(o Options, want string) {

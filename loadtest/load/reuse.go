@@ -11,7 +11,7 @@ import (
 	"slices"
 	"time"
 
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 )
 
 const (
@@ -127,7 +127,7 @@ func (u *turn) awaitRoom(ctx context.Context) error {
 	}
 	if failed := c.undeleted(); len(failed) > 0 && c.budget.Left() < need {
 		return fmt.Errorf("the turn needs %s, but the limit on writes has only %s left, because topic %s was not deleted: %w",
-			number.Bytes(need), number.Bytes(c.budget.Left()), failed[0], c.remaining[failed[0]])
+			output.Bytes(need), output.Bytes(c.budget.Left()), failed[0], c.remaining[failed[0]])
 	}
 	return nil
 }

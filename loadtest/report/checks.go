@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"strings"
 
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 )
 
 // boundsSection has a row for each bound.
@@ -103,7 +103,7 @@ func (r *Run) verifiedTable() Table {
 		}
 		table.Head = append(table.Head, c.head)
 		for i := range rows {
-			table.Rows[i] = append(table.Rows[i], number.Grouped(*c.of(&rows[i])))
+			table.Rows[i] = append(table.Rows[i], output.Grouped(*c.of(&rows[i])))
 		}
 	}
 	return table

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 )
 
 // mostRatioTables is how many tables of ratios an excerpt may have. If a run has more, its bounds
@@ -118,7 +118,7 @@ func (r *Run) verified() string {
 	add := func(format string, counts ...int64) {
 		numbers := make([]any, len(counts))
 		for i, n := range counts {
-			numbers[i] = number.Grouped(n)
+			numbers[i] = output.Grouped(n)
 		}
 		parts = append(parts, fmt.Sprintf(format, numbers...))
 	}

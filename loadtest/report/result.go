@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 )
 
 // Checked is a bound with its measured value.
@@ -201,11 +201,11 @@ func faults(where string, w *Workload) []string {
 	var found []string
 	for _, c := range countings() {
 		if n := *c.of(&counts); n > 0 && c.fault != "" {
-			found = append(found, fmt.Sprintf("%s: %s of %s %s", where, number.Grouped(n), number.Grouped(*c.among(&counts)), c.fault))
+			found = append(found, fmt.Sprintf("%s: %s of %s %s", where, output.Grouped(n), output.Grouped(*c.among(&counts)), c.fault))
 		}
 	}
 	if counts.Errors > 0 {
-		found = append(found, fmt.Sprintf("%s: %s of %s operations failed after retries", where, number.Grouped(counts.Errors), number.Grouped(operations(w))))
+		found = append(found, fmt.Sprintf("%s: %s of %s operations failed after retries", where, output.Grouped(counts.Errors), output.Grouped(operations(w))))
 	}
 	return found
 }

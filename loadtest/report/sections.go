@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 )
 
 // section is a part of the report, for terminals and browsers.
@@ -62,7 +62,7 @@ func count(n int, what string) string {
 	if n == 1 {
 		return "1 " + what
 	}
-	return number.Grouped(n) + " " + what + "s"
+	return output.Grouped(n) + " " + what + "s"
 }
 
 // usedEnvironment returns the environment without the other proxies that are installed but did not run.

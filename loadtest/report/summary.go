@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 )
 
 // These constants limit the length of the summary. The full report has the rest.
@@ -85,7 +85,7 @@ func atMost[T any](all []T, n int, what string) (first []T, more string) {
 	if len(all) <= n {
 		return all, ""
 	}
-	return all[:n], fmt.Sprintf("These are the first %d of %s %s.", n, number.Grouped(len(all)), what)
+	return all[:n], fmt.Sprintf("These are the first %d of %s %s.", n, output.Grouped(len(all)), what)
 }
 
 // outcome is the outcome in words. A run passes by its medians, so it also says how many bounds remain open.

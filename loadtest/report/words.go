@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 )
 
 // none is shown for an unknown figure.
@@ -41,7 +41,7 @@ func decimal(v float64) string {
 	case math.IsNaN(v):
 		return none
 	case a >= 99.95:
-		return number.Grouped(int64(math.Round(v)))
+		return output.Grouped(int64(math.Round(v)))
 	case a >= 9.995:
 		return strconv.FormatFloat(v, 'f', 1, 64)
 	case a >= 0.9995 || a == 0:

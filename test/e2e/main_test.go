@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/test/kit"
 	"tiergate/test/kit/stand"
 )
 
@@ -44,4 +43,4 @@ func realBrokers(t *testing.T) context.Context {
 
 func progress() *slog.Logger { return slog.New(slog.NewTextHandler(os.Stdout, nil)) }
 
-var must = kit.Must
+var must = stand.Must

@@ -16,7 +16,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/loadtest/rig/transaction"
 )
 
 // tool runs a Java tool that must succeed and returns what it printed.
@@ -160,7 +159,7 @@ func franzTraffic(t *testing.T, ctx context.Context, bootstrap, topic string) {
 	for _, end := range []kgo.TransactionEndTry{kgo.TryCommit, kgo.TryAbort} {
 		must(t, transactional.BeginTransaction())
 		produce(transactional, fmt.Sprintf("commit %v", bool(end)))
-		must(t, transaction.End(ctx, transactional, topic, end))
+		must(t, kafka.EndTransaction(ctx, transactional, topic, end))
 	}
 	transactional.Close()
 

@@ -77,7 +77,7 @@ func goFiles(t *testing.T, visit func(file string)) {
 
 // The rule "cores" in .golangci.yml keeps sockets and clocks out of the same packages.
 func TestCoresStartNoGoroutine(t *testing.T) {
-	cores := []string{"codec", "rewrite", "cache/tiered", "cache/remoterecord", "upstream/monitor/upload", "cmd/tiergate/broker/recovery"}
+	cores := []string{"codec", "rewrite", "cache/tiered", "cmd/tiergate/broker/recovery"}
 	for _, core := range cores {
 		if _, err := os.Stat(core); err != nil {
 			t.Error(err)

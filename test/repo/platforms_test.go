@@ -18,13 +18,13 @@ import (
 	"strings"
 	"testing"
 
-	"tiergate/test/kit"
+	"tiergate/test/kit/stand"
 )
 
 // The type checker finds in seconds what a cross build finds by compiling all dependencies twice more.
 func TestTypesOnOtherPlatforms(t *testing.T) {
 	makefile, err := os.ReadFile("Makefile")
-	kit.Must(t, err)
+	stand.Must(t, err)
 	platforms := regexp.MustCompile(`(?m)^PLATFORMS := (.+)`).FindSubmatch(makefile)
 	if platforms == nil {
 		t.Fatal("the Makefile has no PLATFORMS")
@@ -58,28 +58,28 @@ func checkTypes(t *testing.T, platform string) {
 	list.Env = append(os.Environ(), "GOOS="+goos, "GOARCH="+goarch, "CGO_ENABLED=0")
 	list.Stderr = t.Output()
 	output, err := list.Output()
-	kit.Must(t, err)
+	stand.Must(t, err)
 
 	positions := token.NewFileSet()
 	checked := map[string]*types.Package{"unsafe": types.Unsafe}
 	// Each package follows its dependencies.
 	for packages := json.NewDecoder(bytes.NewReader(output)); packages.More(); {
 		var p listedPackage
-		kit.Must(t, packages.Decode(&p))
+		stand.Must(t, packages.Decode(&p))
 		if p.ImportPath == "unsafe" {
 			continue
 		}
 		var files []*ast.File
 		for _, name := range p.GoFiles {
 			file, err := parser.ParseFile(positions, filepath.Join(p.Dir, name), nil, parser.SkipObjectResolution)
-			kit.Must(t, err)
+			stand.Must(t, err)
 			files = append(files, file)
 		}
 		config := types.Config{
 			Importer: importer{checked, p.ImportMap}, Sizes: types.SizesFor("gc", goarch), IgnoreFuncBodies: p.DepOnly,
 		}
 		checked[p.ImportPath], err = config.Check(p.ImportPath, positions, files, nil)
-		kit.Must(t, err)
+		stand.Must(t, err)
 	}
 	if checked[module+"/cmd/tiergate"] == nil {
 		t.Error("the binary was not checked")

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"tiergate/internal/program"
-	"tiergate/test/kit"
+	"tiergate/test/kit/stand"
 )
 
 func TestVersionsAgree(t *testing.T) {
@@ -51,7 +51,7 @@ func inToyRepository(t *testing.T, dir, script string) (made, output string, err
 	t.Helper()
 	need(t, "make", "bash")
 	root, err := os.Getwd()
-	kit.Must(t, err)
+	stand.Must(t, err)
 
 	cmd := exec.Command("bash", "-ec", ": >made\n"+script)
 	cmd.Dir = dir
@@ -89,7 +89,7 @@ func outputOf(t *testing.T, program string, arguments ...string) []string {
 	cmd := exec.Command(program, arguments...)
 	cmd.Stderr = t.Output()
 	output, err := cmd.Output()
-	kit.Must(t, err)
+	stand.Must(t, err)
 	return strings.Fields(string(output))
 }
 

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"tiergate/test/kit"
+	"tiergate/test/kit/stand"
 )
 
 var (
@@ -42,7 +42,7 @@ func TestEveryTestHasATierThatRuns(t *testing.T) {
 	night := outputOf(t, "make", append([]string{"--dry-run", "TEST_TIER=night"}, outputOf(t, ".ci/night", "--list")...)...)
 	check := func(file string) {
 		source, err := os.ReadFile(file)
-		kit.Must(t, err)
+		stand.Must(t, err)
 		for _, fault := range tierFaults(file, string(source)) {
 			t.Errorf("%s: %s", file, fault)
 		}
@@ -57,7 +57,7 @@ func TestEveryTestHasATierThatRuns(t *testing.T) {
 		}
 	})
 	modules, err := filepath.Glob("deploy/test/pods/test_*.py")
-	kit.Must(t, err)
+	stand.Must(t, err)
 	for _, file := range modules {
 		check(file)
 		if name := strings.TrimSuffix(path.Base(file), ".py"); !slices.Contains(night, name) && !slices.Contains(night, name+";") {

@@ -2,7 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package lookup builds the requests with which tiergate reads the state of many partitions at once, and returns
-// their responses by partition. It has no connection of its own, and does not retry.
+// their responses by partition. It has no connection of its own, and does not retry. It also pauses requests
+// that were denied, and times a Fetch to its first byte.
 //
 // kadm has such calls too, but it chooses the broker itself, and cannot send a replica id.
 package lookup

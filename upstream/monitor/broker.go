@@ -11,7 +11,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/upstream/firstbyte"
 	"tiergate/upstream/lookup"
 	"tiergate/upstream/monitor/overdue"
 	"tiergate/upstream/monitor/tieredoffsets"
@@ -66,7 +65,7 @@ func newBroker(id int32) *broker {
 type node struct {
 	connection
 	requests prometheus.Counter
-	clock    *firstbyte.Clock
+	clock    *lookup.FetchClock
 }
 
 // connection is a kgo.Broker, except in tests.
@@ -78,7 +77,7 @@ type connection interface {
 // node returns a broker for the requests of this round. That of the last round may be invalid.
 func (m *Monitor) node(id int32) node {
 	if m.clocks[id] == nil {
-		m.clocks[id] = &firstbyte.Clock{}
+		m.clocks[id] = &lookup.FetchClock{}
 	}
 	return node{m.connect(id), m.metrics.requests, m.clocks[id]}
 }

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"tiergate/upstream/denial"
+	"tiergate/upstream/lookup"
 	"tiergate/upstream/monitor/overdue"
 )
 
@@ -33,7 +33,7 @@ const (
 	// shortestRound is the least share of bytesWindow from which a rate of writes is computed.
 	shortestRound = 1.0 / 6
 
-	deniedFor = instant(denial.Pause / time.Millisecond)
+	deniedFor = instant(lookup.DenialPause / time.Millisecond)
 )
 
 // budget is what the monitor may still request of a leader.
@@ -51,7 +51,7 @@ type budget struct {
 	// broken is true if the last Fetch has failed, and throttled if a quota was the reason.
 	broken, throttled bool
 	// denied are the topics without READ.
-	denied denial.Topics
+	denied lookup.DeniedTopics
 }
 
 // beginRound gives back the bytes and the denials for the time that has passed.

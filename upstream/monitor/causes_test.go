@@ -17,7 +17,6 @@ import (
 	"tiergate/loadtest/rig/tierlog"
 	"tiergate/upstream/lookup"
 	"tiergate/upstream/monitor/overdue"
-	"tiergate/upstream/monitor/upload"
 )
 
 // closedBed has a closed segment in t-0.
@@ -169,7 +168,7 @@ func TestTieringIsSwitchedOn(t *testing.T) {
 	const end = 100
 	round := func(storage codec.RemoteStorage, pendingUpload int64) *Partition {
 		return partitionOf(overdue.Sample{
-			Config: upload.Topic{RemoteStorage: storage}, Offsets: &upload.Offsets{LatestTiered: -1, PendingUpload: pendingUpload, End: end},
+			Config: overdue.Topic{RemoteStorage: storage}, Offsets: &overdue.Offsets{LatestTiered: -1, PendingUpload: pendingUpload, End: end},
 		})
 	}
 	off, on := round(codec.RemoteStorageDisabled, -1), round(codec.RemoteStorageEnabled, 0)

@@ -17,9 +17,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"tiergate/cache/remoterecord"
+	"tiergate/cache/tiered"
 	"tiergate/upstream/monitor/overdue"
-	"tiergate/upstream/monitor/upload"
 )
 
 // scene describes a leader, what happens to it, and who watches it. Its times count from the start of the site.
@@ -100,9 +99,9 @@ func (c scene) build() *site {
 		l.pending--
 		l.attempt++
 		s.now -= s.copyTime
-		s.record(l, remoterecord.CopyStarted)
+		s.record(l, tiered.CopyStarted)
 		s.now += s.copyTime
-		s.record(l, remoterecord.CopyFinished)
+		s.record(l, tiered.CopyFinished)
 		l.pending++
 	}
 	for i, segments := range c.backlogs {
@@ -175,10 +174,10 @@ func (s *site) offsets() sighting {
 	seen := sighting{at: s.now, backlog: [2]int64{s.backlog(0), s.backlog(1)}}
 	seen.due = make([]instant, len(s.logs))
 	seen.samples = make([]overdue.Sample, len(s.logs))
-	offsets := make([]upload.Offsets, len(s.logs))
+	offsets := make([]overdue.Offsets, len(s.logs))
 	for i, l := range s.logs {
 		first := l.pending * l.perSegment
-		offsets[i] = upload.Offsets{LatestTiered: first - 1, PendingUpload: first, End: l.end(highWatermark, s.now)}
+		offsets[i] = overdue.Offsets{LatestTiered: first - 1, PendingUpload: first, End: l.end(highWatermark, s.now)}
 		seen.samples[i] = overdue.Sample{
 			Topic: l.topic, TopicID: l.topicID, Partition: l.index, Leader: l.node, LeaderEpoch: l.epoch, Replicas: 2, InSync: 2,
 			Latency: s.latency, Responds: true, Offsets: &offsets[i],

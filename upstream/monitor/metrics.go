@@ -10,7 +10,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"tiergate/upstream/monitor/overdue"
-	"tiergate/upstream/monitor/upload"
 	"tiergate/upstream/survey"
 )
 
@@ -142,7 +141,7 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 	partitions, cutTopic, configs := m.of.partitions, m.of.cutTopic, m.of.configs
 	m.of.mu.Unlock()
 	to, now := gauges(out), m.of.opts.Now()
-	faults, unknown, topics := 0, map[upload.Reason]int{}, map[string]*topicSum{}
+	faults, unknown, topics := 0, map[overdue.Reason]int{}, map[string]*topicSum{}
 	var uploads overdue.Tally
 	for _, p := range partitions {
 		uploads.Add(p.Verdict())
@@ -188,7 +187,7 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 		}
 		to.set(m.copyDisabled, disabled, topic)
 	}
-	for _, why := range upload.Reasons() {
+	for _, why := range overdue.Reasons() {
 		to.set(m.unknown, float64(unknown[why]), string(why))
 	}
 	for _, state := range overdue.States() {
@@ -207,7 +206,7 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 }
 
 func (m *metrics) collectPartition(to gauges, p *Partition, of measures) {
-	if p.Progress().Unknown() == upload.NoOffsets {
+	if p.Progress().Unknown() == overdue.ReasonNoOffsets {
 		return
 	}
 	labels := []string{p.Topic, strconv.Itoa(int(p.Partition))}

@@ -14,10 +14,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"tiergate/cache/remoterecord"
+	"tiergate/cache/tiered"
 	"tiergate/upstream/lookup"
 	"tiergate/upstream/monitor/overdue"
-	"tiergate/upstream/monitor/upload"
 	"tiergate/upstream/remotemetadata"
 )
 
@@ -217,26 +216,26 @@ func (l *leader) runTask() bool {
 		}
 		l.attempt++
 		l.copying = l.now
-		l.record(remoterecord.KeySegment, remoterecord.CopyStarted)
+		l.record(tiered.KeySegment, tiered.CopyStarted)
 	}
 	switch {
 	case l.storage == hangs, l.storage == works && l.now-l.copying < l.copyTime:
 		return false
 	case l.storage == fails:
 		if !l.silent {
-			l.record(remoterecord.KeySegmentUpdate, remoterecord.DeleteStarted)
+			l.record(tiered.KeySegmentUpdate, tiered.DeleteStarted)
 		}
 		l.copying, l.nextTask = 0, l.now+roundMs
 		return false
 	}
-	l.record(remoterecord.KeySegmentUpdate, remoterecord.CopyFinished)
+	l.record(tiered.KeySegmentUpdate, tiered.CopyFinished)
 	l.copying = 0
 	l.pending++
 	return true
 }
 
 func (l *leader) record(key, state int8) {
-	r := remoterecord.Record{
+	r := tiered.Record{
 		Key: key, State: state, Broker: l.node, Event: int64(l.now), Start: l.segments[l.pending].base, End: l.segments[l.pending+1].base - 1,
 		Size: int32(l.segments[l.pending].size),
 	}
@@ -370,7 +369,7 @@ func (l *leader) gather() *Partition {
 	}
 	if l.now < l.awareAt {
 		if p.LatestTiered, p.PendingUpload = -1, 0; l.local > 0 {
-			p.Err = upload.LeaderUnaware
+			p.Err = overdue.ReasonLeaderUnaware
 		}
 	}
 	if l.last != nil {

@@ -19,8 +19,7 @@ import (
 
 	"tiergate/codec"
 	"tiergate/rewrite/pendingupload"
-	"tiergate/upstream/denial"
-	"tiergate/upstream/firstbyte"
+	"tiergate/upstream/lookup"
 	"tiergate/upstream/monitor/overdue"
 	"tiergate/upstream/remotemetadata"
 	"tiergate/upstream/survey"
@@ -94,13 +93,13 @@ type Monitor struct {
 	topics     []string
 	discovered time.Time
 	// undescribable are the topics that have lost DESCRIBE.
-	undescribable denial.Topics
+	undescribable lookup.DeniedTopics
 	absent        error // configured topics that the cluster does not list
 	// unselected are all entries of Options.Topics that select no topic, whether they are absent or unmatched.
 	unselected []string
 	brokers    map[int32]*broker
 	// clocks outlive the brokers, as the connections do that report to them.
-	clocks  map[int32]*firstbyte.Clock
+	clocks  map[int32]*lookup.FetchClock
 	nodes   []int32 // of the last broker list
 	connect func(node int32) connection
 	// segments replaces those of the brokers in tests.
@@ -158,7 +157,7 @@ func New(opts Options) (*Monitor, error) {
 }
 
 func newMonitor(opts Options) *Monitor {
-	m := &Monitor{opts: opts, brokers: map[int32]*broker{}, clocks: map[int32]*firstbyte.Clock{}}
+	m := &Monitor{opts: opts, brokers: map[int32]*broker{}, clocks: map[int32]*lookup.FetchClock{}}
 	if client, ok := opts.Client.(overdue.Configured); ok {
 		m.settings = client.Settings()
 	}

@@ -12,7 +12,7 @@ import (
 
 	"tiergate/codec"
 	"tiergate/upstream/lookup"
-	"tiergate/upstream/monitor/upload"
+	"tiergate/upstream/monitor/overdue"
 )
 
 // offsets requests -4, -5, -6 and -1 of partitions, in this order (see the package documentation).
@@ -81,7 +81,7 @@ func (b *broker) explainNone(ctx context.Context, partitions []*Partition) error
 	open = slices.DeleteFunc(open, func(p *Partition) bool { return p.Err != nil || !p.offsets().NeedsTopic() })
 	storage := b.storageOf(ctx, open)
 	for _, p := range open {
-		p.config = upload.Topic{RemoteStorage: storage[p.Topic], CopyDisabled: b.configs[p.Topic].copyDisabled}
+		p.config = overdue.Topic{RemoteStorage: storage[p.Topic], CopyDisabled: b.configs[p.Topic].copyDisabled}
 		if why := p.Progress().Unknown(); why != "" {
 			p.Err = why
 		}

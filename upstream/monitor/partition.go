@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"tiergate/upstream/monitor/overdue"
-	"tiergate/upstream/monitor/upload"
 )
 
 // Partition is what the last round found out about a partition.
@@ -44,7 +43,7 @@ type Partition struct {
 	size  int64
 	// logStart is the offset for -2. It is requested only where it matters, and 0 elsewhere.
 	logStart int64
-	config   upload.Topic
+	config   overdue.Topic
 	stall    stall
 	backlog  backlog
 	pace     *pace
@@ -58,16 +57,16 @@ func (p *Partition) name() string { return fmt.Sprintf("%s-%d", p.Topic, p.Parti
 
 func (p *Partition) identity() identity { return identity{p.Topic, p.topicID, p.Partition} }
 
-func (p *Partition) offsets() upload.Offsets {
-	return upload.Offsets{LogStart: p.logStart, LatestTiered: p.LatestTiered, PendingUpload: p.PendingUpload, End: p.End}
+func (p *Partition) offsets() overdue.Offsets {
+	return overdue.Offsets{LogStart: p.logStart, LatestTiered: p.LatestTiered, PendingUpload: p.PendingUpload, End: p.End}
 }
 
 // Progress returns how far the partition is uploaded, or why that is unknown.
-func (p *Partition) Progress() upload.Progress {
-	if _, hasOffsets := errors.AsType[upload.Reason](p.Err); p.Err != nil && !hasOffsets {
-		return upload.Progress{}
+func (p *Partition) Progress() overdue.Progress {
+	if _, hasOffsets := errors.AsType[overdue.Reason](p.Err); p.Err != nil && !hasOffsets {
+		return overdue.Progress{}
 	}
-	progress := upload.Of(p.offsets(), p.config)
+	progress := overdue.ProgressOf(p.offsets(), p.config)
 	if p.frozen() {
 		return progress.UpTo(p.backlog.LogEnd)
 	}
@@ -101,7 +100,9 @@ func (p *Partition) Overdue() (due time.Duration, known bool) { return p.verdict
 func (p *Partition) Verdict() overdue.Verdict { return p.verdict }
 
 // faulty reports whether the progress is unknown for a reason other than that the operator has disabled copying.
-func (p *Partition) faulty() bool { return p.Err != nil && !errors.Is(p.Err, upload.CopyDisabled) }
+func (p *Partition) faulty() bool {
+	return p.Err != nil && !errors.Is(p.Err, overdue.ReasonCopyDisabled)
+}
 
 // observe adds offsets to the history that were requested between asked and now.
 func (p *Partition) observe(asked, now, overdueAfter instant) {

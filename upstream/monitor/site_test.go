@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"tiergate/cache/remoterecord"
+	"tiergate/cache/tiered"
 	"tiergate/upstream/monitor/overdue"
 )
 
@@ -165,15 +165,15 @@ func (s *site) work(l *siteLeader, t *task) bool {
 		t.attempt++
 		t.attempted, t.copying = s.now, true
 		t.at = s.now + s.timeOfCopy(t.siteLog)
-		s.record(t.siteLog, remoterecord.CopyStarted)
+		s.record(t.siteLog, tiered.CopyStarted)
 		return true
 	case s.fails(t.siteLog):
 		t.failed, t.upTo = true, 0
 		if !s.silent {
-			s.record(t.siteLog, remoterecord.DeleteStarted)
+			s.record(t.siteLog, tiered.DeleteStarted)
 		}
 	default:
-		s.record(t.siteLog, remoterecord.CopyFinished)
+		s.record(t.siteLog, tiered.CopyFinished)
 		t.pending++
 		t.failed, t.uploaded = false, s.now
 	}

@@ -16,7 +16,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/cache/remoterecord"
 	"tiergate/cache/tiered"
 	"tiergate/codec"
 	"tiergate/upstream/monitor/overdue"
@@ -49,14 +48,14 @@ func (s *site) record(l *siteLog, state int8) {
 	if s.noMetadata {
 		return
 	}
-	key := byte(remoterecord.KeySegmentUpdate)
-	if state == remoterecord.CopyStarted {
-		key = remoterecord.KeySegment
+	key := byte(tiered.KeySegmentUpdate)
+	if state == tiered.CopyStarted {
+		key = tiered.KeySegment
 	}
 	v := append(kbin.AppendCompactString([]byte{1, key, 0}, l.topic), l.topicID[:]...)
 	v = append(kbin.AppendInt32(v, l.index), 0)
 	v = append(binary.BigEndian.AppendUint64(kbin.AppendInt64(v, 0), l.attempt), 0)
-	if state == remoterecord.CopyStarted {
+	if state == tiered.CopyStarted {
 		first := l.pending * l.perSegment
 		v = kbin.AppendInt32(kbin.AppendInt64(kbin.AppendInt64(v, first), first+l.perSegment-1), l.node)
 		v = kbin.AppendInt64(kbin.AppendInt64(v, int64(s.now)), int64(s.now))

@@ -13,13 +13,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/upstream/denial"
+	"tiergate/upstream/lookup"
 )
 
 // sparing is the Client and the RemoteStorage of opts, but does not keep requesting the configs of topics that are denied.
 type sparing struct {
 	opts   *Options
-	denied denial.Topics
+	denied lookup.DeniedTopics
 	// unknown has the topics whose last status was unknown. Others may have a status that needs no request.
 	unknown sync.Map
 }
@@ -40,7 +40,7 @@ func (s *sparing) ObserveRemoteStorage(topics []string) {
 }
 
 func (s *sparing) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	return denial.Configs{Requestor: s.opts.Client, Denied: &s.denied}.Request(ctx, req)
+	return lookup.PausingRequestor{Requestor: s.opts.Client, Denied: &s.denied}.Request(ctx, req)
 }
 
 func (s *sparing) ResolveRemoteStorage(ctx context.Context, topics []string) map[string]codec.RemoteStorage {

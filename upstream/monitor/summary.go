@@ -11,9 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 	"tiergate/upstream/monitor/overdue"
-	"tiergate/upstream/monitor/upload"
 )
 
 // keptAfter is how long uploaded segments may outlive the local retention, as in the alert
@@ -60,7 +59,7 @@ func (m *Monitor) Summary() Summary {
 		verdict := p.Verdict()
 		s.Uploads.Add(verdict)
 		switch {
-		case errors.Is(p.Err, errNoConfig), errors.Is(p.Err, upload.NoConfig), errors.Is(p.Err, errUploadsNotRead):
+		case errors.Is(p.Err, errNoConfig), errors.Is(p.Err, overdue.ReasonNoConfig), errors.Is(p.Err, errUploadsNotRead):
 			uninformed = append(uninformed, p) // tiergate lacks something, and the cluster may be healthy.
 		case p.faulty():
 			unread = append(unread, p)
@@ -101,7 +100,7 @@ func (m *Monitor) Summary() Summary {
 	if s.At.IsZero() {
 		s.Doubts = append(s.Doubts, "the upload monitor has not finished its first round")
 	} else if age > 3*longestRound {
-		s.Doubts = append(s.Doubts, "the upload monitor has not finished a round for "+number.Duration(age))
+		s.Doubts = append(s.Doubts, "the upload monitor has not finished a round for "+output.Duration(age))
 	}
 	return s
 }
@@ -123,7 +122,7 @@ func some(partitions []*Partition) string {
 	if len(partitions) == 1 {
 		return partitions[0].name()
 	}
-	return fmt.Sprintf("%s and %s more", partitions[0].name(), number.Grouped(len(partitions)-1))
+	return fmt.Sprintf("%s and %s more", partitions[0].name(), output.Grouped(len(partitions)-1))
 }
 
 func (f findings) problems() (list []string) {
@@ -135,7 +134,7 @@ func (f findings) problems() (list []string) {
 	}
 	if f.overLimit > 0 {
 		list = append(list, fmt.Sprintf("the upload monitor leaves out %s of the partitions: "+
-			"raise monitor.max_partitions, or set monitor.series: topic", number.Grouped(f.overLimit)))
+			"raise monitor.max_partitions, or set monitor.series: topic", output.Grouped(f.overLimit)))
 	}
 	return list
 }
@@ -152,7 +151,7 @@ func fullestFirst(dirs []LogDir) (disks []overdue.Disk) {
 }
 
 func fullDisks(full []overdue.Disk) string {
-	text := fmt.Sprintf("a disk of node %d is %d %% full, with %s left", full[0].Node, int(full[0].Percent()), number.Bytes(full[0].UsableBytes))
+	text := fmt.Sprintf("a disk of node %d is %d %% full, with %s left", full[0].Node, int(full[0].Percent()), output.Bytes(full[0].UsableBytes))
 	if len(full) > 1 {
 		text += fmt.Sprintf("; %d log directories are nearly full", len(full))
 	}

@@ -20,7 +20,7 @@ import (
 
 	"tiergate/codec"
 	"tiergate/upstream/lookup"
-	"tiergate/upstream/monitor/upload"
+	"tiergate/upstream/monitor/overdue"
 )
 
 const (
@@ -69,11 +69,11 @@ func (c topicConfig) known() bool { return c.segmentMs != 0 }
 
 func (c topicConfig) delays() bool { return c.canDelay && c.lag != lag{} }
 
-func (c topicConfig) uploads() upload.Topic {
+func (c topicConfig) uploads() overdue.Topic {
 	if !c.tiered {
-		return upload.Topic{RemoteStorage: codec.RemoteStorageDisabled}
+		return overdue.Topic{RemoteStorage: codec.RemoteStorageDisabled}
 	}
-	return upload.Topic{RemoteStorage: codec.RemoteStorageEnabled, CopyDisabled: c.copyDisabled}
+	return overdue.Topic{RemoteStorage: codec.RemoteStorageEnabled, CopyDisabled: c.copyDisabled}
 }
 
 // matches reports whether a topic is monitored.

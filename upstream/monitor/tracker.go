@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"tiergate/upstream/monitor/overdue"
-	"tiergate/upstream/monitor/upload"
 )
 
 // errNoOffsets is a sample without offsets.
@@ -38,7 +37,7 @@ func (t *Tracker) Update(ctx context.Context, samples []overdue.Sample, began, e
 	for i, s := range samples {
 		c := m.configs[s.Topic]
 		outdated := !c.tiered && showsTiering(s) && c.read < instantOf(began)
-		if c.known() && !outdated && s.Config == (upload.Topic{}) {
+		if c.known() && !outdated && s.Config == (overdue.Topic{}) {
 			s.Config = c.uploads()
 		}
 		all[i] = partitionOf(s)

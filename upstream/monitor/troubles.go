@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 	"tiergate/upstream/monitor/overdue"
 )
 
@@ -127,7 +127,7 @@ func (m *Monitor) logDisks(dirs []LogDir, t *troubles) {
 		id := dirID{d.Node, d.Path}
 		switch {
 		case !full[id] && overdue.NearlyFull(d.UsableBytes, d.TotalBytes):
-			m.opts.Logger.Warn("a broker's disk is nearly full", "node", d.Node, "dir", d.Path, "percent", int(overdue.Disk(d).Percent()), "left", number.Bytes(d.UsableBytes))
+			m.opts.Logger.Warn("a broker's disk is nearly full", "node", d.Node, "dir", d.Path, "percent", int(overdue.Disk(d).Percent()), "left", output.Bytes(d.UsableBytes))
 			full[id] = true
 		case full[id] && !overdue.NearlyFull(d.UsableBytes/5*4, d.TotalBytes):
 			m.opts.Logger.Info("a broker's disk is no longer nearly full", "node", d.Node, "dir", d.Path)

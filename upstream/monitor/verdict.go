@@ -9,7 +9,6 @@ import (
 	"errors"
 
 	"tiergate/upstream/monitor/overdue"
-	"tiergate/upstream/monitor/upload"
 )
 
 // judge adds the evidence that no single leader has, decides about each partition, and then adds the ages.
@@ -27,9 +26,9 @@ func (m *Monitor) judge(ctx context.Context, all []*Partition) {
 func (p *Partition) verdictBy(c topicConfig) overdue.Verdict {
 	l := &p.backlog
 	switch {
-	case errors.Is(p.Err, upload.CopyDisabled), p.Err == nil && c.copyDisabled:
+	case errors.Is(p.Err, overdue.ReasonCopyDisabled), p.Err == nil && c.copyDisabled:
 		return overdue.Verdict{State: overdue.CopyDisabled}
-	case errors.Is(p.Err, upload.NoConfig):
+	case errors.Is(p.Err, overdue.ReasonNoConfig):
 		return overdue.Without(overdue.NoConfig)
 	case p.Err != nil:
 		return overdue.Without(overdue.NoOffsets)

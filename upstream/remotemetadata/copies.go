@@ -6,7 +6,7 @@ package remotemetadata
 import (
 	"time"
 
-	"tiergate/cache/remoterecord"
+	"tiergate/cache/tiered"
 )
 
 // maxPeriod is the longest time between two attempts of one series. After a longer one, the leader has restarted, or the
@@ -52,17 +52,17 @@ const (
 func (c Copies) Covers(offset int64) bool { return c.Last != 0 && c.Start <= offset && offset <= c.End }
 
 // Add adds the next record of the partition.
-func (c *Copies) Add(r *remoterecord.Record) {
+func (c *Copies) Add(r *tiered.Record) {
 	switch r.Key {
-	case remoterecord.KeySegment:
+	case tiered.KeySegment:
 		c.start(r)
-	case remoterecord.KeySegmentUpdate:
+	case tiered.KeySegmentUpdate:
 		c.update(r)
 	}
 }
 
 // start adds a record that begins a segment. Each attempt has a segment id of its own.
-func (c *Copies) start(r *remoterecord.Record) {
+func (c *Copies) start(r *tiered.Record) {
 	switch {
 	case r.Segment == c.segment: // The record was sent twice.
 		return
@@ -88,10 +88,10 @@ func (c *Copies) start(r *remoterecord.Record) {
 }
 
 // update adds a record that changes the state of a segment.
-func (c *Copies) update(r *remoterecord.Record) {
+func (c *Copies) update(r *tiered.Record) {
 	switch {
 	case r.Segment != c.segment || c.Outcome != Running:
-	case r.State == remoterecord.CopyFinished:
+	case r.State == tiered.CopyFinished:
 		c.Outcome = Finished
 		c.Took, c.TookSize = max(time.Duration(r.Event-c.Last), 1)*time.Millisecond, c.Size
 		// One long copy, as at the end of an outage, is forgotten after a few others.

@@ -15,7 +15,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
-	"tiergate/cache/remoterecord"
 	"tiergate/cache/tiered"
 	"tiergate/codec"
 	"tiergate/upstream/lookup"
@@ -49,7 +48,7 @@ type recent struct {
 	source lookup.Partition
 	next   int64
 	copies map[ID]Copies
-	record remoterecord.Record
+	record tiered.Record
 	// deep is true if reading began TailRecords before the end, or at the start. current is true if the last Read has
 	// reached the end.
 	wantsDepth, deep, current bool
@@ -196,7 +195,7 @@ func (r *recent) Apply(value []byte) error {
 	// The record was written after the last Read, even if the broker's clock is behind.
 	r.record.Event = max(r.record.Event, r.asked-maxWriteTime.Milliseconds())
 	id := ID{r.record.Topic, r.record.Partition}
-	if copies, known := r.copies[id]; known || r.record.Key == remoterecord.KeySegment {
+	if copies, known := r.copies[id]; known || r.record.Key == tiered.KeySegment {
 		copies.Add(&r.record)
 		r.copies[id] = copies
 	}

@@ -1,8 +1,8 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package shell writes the commands that operators paste into a POSIX shell. Names in them can come from the network,
-// so every word is quoted here.
+// Package shell writes the commands that operators paste into a POSIX shell, and the steps around them.
+// Names in them can come from the network, so every word is quoted here.
 package shell
 
 import (

@@ -16,7 +16,7 @@ import (
 	"fmt"
 	"sync/atomic"
 
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 	"tiergate/internal/program"
 )
 
@@ -75,7 +75,7 @@ func New(room Room, request Request, halt func(error)) (*Budget, error) {
 	}
 	if need > b.limit {
 		return nil, fmt.Errorf("the run needs %s %s, but its limit is %s (%s): %s; %s",
-			what, b.size(need), number.Bytes(b.limit), b.origin, room, b.remedy(need))
+			what, b.size(need), output.Bytes(b.limit), b.origin, room, b.remedy(need))
 	}
 	return b, nil
 }
@@ -118,17 +118,17 @@ func (b *Budget) remedy(need int64) string {
 // size writes a size, and what its replicas make of it.
 func (b *Budget) size(bytes int64) string {
 	if b.request.Replicas == 1 {
-		return number.Bytes(bytes)
+		return output.Bytes(bytes)
 	}
-	replicated := number.Bytes(float64(bytes) * float64(b.request.Replicas))
-	return fmt.Sprintf("%s, or %s with %s", number.Bytes(bytes), replicated, program.Count(b.request.Replicas, "replica"))
+	replicated := output.Bytes(float64(bytes) * float64(b.request.Replicas))
+	return fmt.Sprintf("%s, or %s with %s", output.Bytes(bytes), replicated, program.Count(b.request.Replicas, "replica"))
 }
 
 // String says how much the run writes at most, and how much room there is.
 func (b *Budget) String() string {
 	text := fmt.Sprintf("the run writes at most %s (%s); %s", b.size(b.limit), b.origin, b.room)
 	if len(b.room.disks) > 0 {
-		text += fmt.Sprintf("; the run stops if a disk has less than %s free", number.Bytes(b.floor()))
+		text += fmt.Sprintf("; the run stops if a disk has less than %s free", output.Bytes(b.floor()))
 	}
 	return text
 }
@@ -150,7 +150,7 @@ func (b *Budget) Take(bytes int64) error {
 	}
 	if b.taken.Add(bytes) > b.limit {
 		b.stop(fmt.Errorf("the run has reached its limit of %s (%s), because it took longer than planned: raise --write-limit",
-			number.Bytes(b.limit), b.origin))
+			output.Bytes(b.limit), b.origin))
 		return ErrHalted
 	}
 	return nil

@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"time"
 
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 	"tiergate/internal/program"
 )
 
@@ -50,7 +50,7 @@ func (b *Budget) Await(ctx context.Context, bytes, rest int64) error {
 			}
 			b.stop(fmt.Errorf("the next turn needs %s, but only %s of the limit is left, because the room of deleted topics "+
 				"has not come back within %v: %s; if other clients have taken that room, raise --write-limit",
-				number.Bytes(bytes), number.Bytes(b.Left()), removalTimeout, obstacle))
+				output.Bytes(bytes), output.Bytes(b.Left()), removalTimeout, obstacle))
 			return ErrHalted
 		}
 		if err := program.Sleep(ctx, watchEvery); err != nil {
@@ -80,7 +80,7 @@ func (b *Budget) reclaim(ctx context.Context) (obstacle string) {
 		}
 		if before.free-now.free > lost {
 			lost = before.free - now.free
-			obstacle = fmt.Sprintf("a disk has %s, and had %s before the run", now, number.Bytes(before.free))
+			obstacle = fmt.Sprintf("a disk has %s, and had %s before the run", now, output.Bytes(before.free))
 		}
 	}
 	back := min(b.overdue, max(0, taken-lost/int64(b.request.Replicas)))

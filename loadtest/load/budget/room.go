@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 	"tiergate/upstream/lookup"
 )
 
@@ -95,7 +95,7 @@ func fullestDisk(ctx context.Context, nodeID int32, broker kmsg.Requestor) (disk
 }
 
 func (d disk) String() string {
-	return fmt.Sprintf("%s free (%s of broker %d)", number.Bytes(d.free), d.dir, d.nodeID)
+	return fmt.Sprintf("%s free (%s of broker %d)", output.Bytes(d.free), d.dir, d.nodeID)
 }
 
 // String says how much space the fullest disk has, or why that is unknown.
@@ -169,7 +169,7 @@ func (b *Budget) watchBroker(ctx context.Context, before *watched, all []*watche
 		before.failing.Store(err != nil)
 		if err == nil && now.free < b.floor() {
 			b.stop(fmt.Errorf("the run stopped writing, because a disk has only %s; before the run, that broker had %s",
-				now, number.Bytes(before.free)))
+				now, output.Bytes(before.free)))
 			return
 		}
 	}

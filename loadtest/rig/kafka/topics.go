@@ -14,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/loadtest/rig/deletion"
 )
 
 // Position is an offset and the leader epoch of the record there; -1 means none.
@@ -183,7 +182,7 @@ func (c *Cluster) AlterTopicConfigs(ctx context.Context, topic string, configs m
 func (c *Cluster) DeleteRecords(ctx context.Context, topic string, before int64) error {
 	until := make(kadm.Offsets)
 	until.AddOffset(topic, 0, before, -1)
-	deleted, err := deletion.Records(ctx, c.admin, until)
+	deleted, err := DeleteRecords(ctx, c.admin, until)
 	p, missing := deleted.On(topic, 0, nil)
 	if err := cmp.Or(err, missing); err != nil {
 		return fmt.Errorf("delete records of %s before %d: %w", topic, before, err)

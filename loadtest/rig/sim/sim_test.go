@@ -19,9 +19,9 @@ import (
 	"go.uber.org/goleak"
 
 	"tiergate/codec"
+	"tiergate/loadtest/rig/kafka"
 	"tiergate/loadtest/rig/sim"
 	"tiergate/loadtest/rig/tierlog"
-	"tiergate/loadtest/rig/transaction"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -385,7 +385,7 @@ func TestOpenTransactionHoldsTheStableOffset(t *testing.T) {
 	if got, want := end(0)+" "+end(1), "clicks-0:401/0 clicks-0:400/0"; got != want {
 		t.Errorf("open: %s, want %s", got, want)
 	}
-	if err := transaction.End(ctx, cl, "clicks", kgo.TryCommit); err != nil {
+	if err := kafka.EndTransaction(ctx, cl, "clicks", kgo.TryCommit); err != nil {
 		t.Fatal(err)
 	}
 	if got, want := end(0)+" "+end(1), "clicks-0:402/0 clicks-0:402/0"; got != want { // one more: the commit marker

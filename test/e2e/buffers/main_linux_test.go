@@ -16,7 +16,6 @@ import (
 	"tiergate/loadtest/rig/kafka"
 	"tiergate/loadtest/rig/netns"
 	"tiergate/loadtest/rig/raw"
-	"tiergate/test/kit"
 	"tiergate/test/kit/stand"
 )
 
@@ -96,7 +95,7 @@ func must[T any](value T, err error) T {
 	return value
 }
 
-var check = kit.Must
+var check = stand.Must
 
 // output runs a command in a namespace. nil is the namespace of the tests.
 func output(t *testing.T, namespace *netns.Namespace, words ...string) string {

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"tiergate/test/kit"
+	"tiergate/test/kit/stand"
 )
 
 // BenchmarkConnection opens connections one after the other. Each gets one response, and is closed.
@@ -92,7 +92,7 @@ func (r *rig) round(b *testing.B, connections, atOnce int) (cpu, elapsed time.Du
 
 	ctx, cancel := context.WithTimeout(b.Context(), patience)
 	defer cancel()
-	kit.AwaitTrue(b, ctx, "all sessions have ended", func() bool {
+	stand.AwaitTrue(b, ctx, "all sessions have ended", func() bool {
 		sessions, err := r.Metric(ctx, "tiergate_sessions")
 		return err == nil && sessions == 0
 	})

@@ -26,7 +26,6 @@ import (
 
 	"tiergate/loadtest/rig/authority"
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/test/kit"
 	secure "tiergate/test/kit/security"
 	"tiergate/test/kit/stand"
 )
@@ -191,7 +190,7 @@ func (c *cluster) writeAtAGuessedBroker(t *testing.T, w way) {
 					kgo.RequiredAcks(kgo.NoAck()), kgo.DisableIdempotentWrite())
 				must(t, err)
 				ctx, cancel := context.WithTimeout(t.Context(), patience)
-				kit.AwaitTrue(t, ctx, "the record is sent", func() bool {
+				stand.AwaitTrue(t, ctx, "the record is sent", func() bool {
 					_, err := client.SeedBrokers()[0].Request(ctx, c.produce)
 					return err == nil
 				})
@@ -224,7 +223,7 @@ func (c *cluster) connectDuringAPause(t *testing.T, w way) {
 	var resumed atomic.Bool
 	time.AfterFunc(4*time.Second, func() { resumed.Store(syscall.Kill(pid, syscall.SIGCONT) == nil) })
 	failed, took := together(clients, func(int) error { return client.visit(t.Context(), patience) })
-	kit.AwaitTrue(t, t.Context(), "the broker runs again", resumed.Load)
+	stand.AwaitTrue(t, t.Context(), "the broker runs again", resumed.Load)
 	report(t, w, clients, failed, took)
 }
 

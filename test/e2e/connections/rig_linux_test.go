@@ -31,7 +31,7 @@ import (
 	"tiergate/loadtest/rig/kafka"
 	"tiergate/loadtest/rig/machine"
 	"tiergate/loadtest/rig/raw"
-	"tiergate/test/kit"
+	"tiergate/test/kit/stand"
 )
 
 var baseline = flag.String("baseline", "", "other tiergate binaries to compare with, separated by commas")
@@ -39,7 +39,7 @@ var baseline = flag.String("baseline", "", "other tiergate binaries to compare w
 // patience bounds a wait that takes a moment on an idle machine.
 const patience = 2 * time.Minute
 
-var must = kit.Must
+var must = stand.Must
 
 func TestMain(m *testing.M) {
 	raw.Main()

@@ -15,7 +15,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"tiergate/loadtest/rig/machine"
-	"tiergate/test/kit"
 	"tiergate/test/kit/stand"
 )
 
@@ -74,7 +73,7 @@ func keepSilent(t *testing.T, r *rig, clients int, handshake bool) (got silence)
 		}
 		silent = append(silent, c)
 	}
-	kit.Await(t, ctx, "all connections are accepted", func(ctx context.Context) error {
+	stand.Await(t, ctx, "all connections are accepted", func(ctx context.Context) error {
 		if n := r.accepted(ctx); n < clients {
 			return fmt.Errorf("%d are", n)
 		}

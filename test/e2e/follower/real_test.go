@@ -13,7 +13,6 @@ import (
 	"tiergate/loadtest/follower"
 	"tiergate/loadtest/report"
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/test/kit"
 	"tiergate/test/kit/stand"
 )
 
@@ -73,7 +72,7 @@ func TestFollowers(t *testing.T) {
 				Binary: stand.Binary(), Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 			})
 			t.Log("\n" + report.Text(&report.Run{Tables: follower.Tables(rows)}))
-			kit.Must(t, err)
+			stand.Must(t, err)
 			if want := len(expectedStarts()) * len(c.policies) * max(1, len(c.followers)); len(rows) != want {
 				t.Errorf("%d rows, want %d", len(rows), want)
 			}
@@ -116,7 +115,7 @@ func TestCostComparesBothPaths(t *testing.T) {
 	costs, err := follower.MeasureCost(t.Context(), follower.CostOptions{
 		Version: kafka.Kafka41, Binary: stand.Binary(), Rounds: 1, Records: 5000, PacedRecords: 200,
 	})
-	kit.Must(t, err)
+	stand.Must(t, err)
 	t.Log("\n" + report.Text(&report.Run{Tables: []report.Table{follower.CostTable(costs)}}))
 	if len(costs) != 2 || costs[0].Proxied || !costs[1].Proxied || len(costs[0].Rounds) != 1 || len(costs[1].Rounds) != 1 {
 		t.Fatalf("got %+v, want one round of the direct path and one through tiergate", costs)

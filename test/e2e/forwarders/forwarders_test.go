@@ -15,7 +15,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/test/kit"
 	"tiergate/test/kit/stand"
 )
 
@@ -28,20 +27,20 @@ func TestBehindHAProxy(t *testing.T) {
 	stand.Tier(t, stand.CI)
 	r, ctx := newRig(t), t.Context()
 	tiered := map[string]string{"remote.storage.enable": "true"}
-	kit.Must(t, r.CreateTopic(ctx, "both", 1, 2, tiered))
+	stand.Must(t, r.CreateTopic(ctx, "both", 1, 2, tiered))
 	proxies := map[string]proxy{routed: r.serve(t, routed), ended: r.serve(t, ended)}
 	for _, p := range proxies {
-		kit.AwaitTrue(t, t.Context(), "node 2 is served", func() bool { return p.served(ctx, 2) })
+		stand.AwaitTrue(t, t.Context(), "node 2 is served", func() bool { return p.served(ctx, 2) })
 	}
 
 	t.Run("two addresses lead to one broker", r.testWrongBroker)
 
-	kit.Must(t, r.Node(2).Stop(ctx))
+	stand.Must(t, r.Node(2).Stop(ctx))
 	var names []string
 	for i := range topics {
 		names = append(names, fmt.Sprint("only-", i))
 	}
-	kit.Must(t, r.CreateTopics(ctx, names, 1, 1, tiered))
+	stand.Must(t, r.CreateTopics(ctx, names, 1, 1, tiered))
 	for listener, p := range proxies {
 		t.Run("a broker is down/"+listener, func(t *testing.T) {
 			p.testAlert(t)
@@ -59,7 +58,7 @@ func TestBehindHAProxy(t *testing.T) {
 	r.Node(1).Kill()
 	for listener, p := range proxies {
 		t.Run("all brokers are down/"+listener, func(t *testing.T) {
-			kit.AwaitTrue(t, t.Context(), "/readyz returns 503", func() bool {
+			stand.AwaitTrue(t, t.Context(), "/readyz returns 503", func() bool {
 				_, err := p.Get(ctx, "/readyz")
 				return err != nil && strings.HasPrefix(err.Error(), "503")
 			})
@@ -87,11 +86,11 @@ func (p proxy) testAlert(t *testing.T) {
 	}()
 	metric := func(name string, labels ...string) float64 {
 		value, err := p.Metric(ctx, "tiergate_upstream_"+name, labels...)
-		kit.Must(t, err)
+		stand.Must(t, err)
 		return value
 	}
 	failures := func() float64 { return metric("node_dial_failures_total", `node="2"`) }
-	kit.AwaitTrue(t, t.Context(), "node 2 is missing", func() bool { return metric("missing_nodes") == 1 })
+	stand.AwaitTrue(t, t.Context(), "node 2 is missing", func() bool { return metric("missing_nodes") == 1 })
 
 	before := failures()
 	for range clients {

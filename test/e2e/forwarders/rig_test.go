@@ -12,7 +12,6 @@ import (
 
 	"tiergate/loadtest/rig/authority"
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/test/kit"
 	"tiergate/test/kit/security"
 	"tiergate/test/kit/stand"
 )
@@ -33,16 +32,16 @@ type rig struct {
 func newRig(t *testing.T) *rig {
 	stand.NeedBrokers(t)
 	ports, err := kafka.FreePorts(3)
-	kit.Must(t, err)
+	stand.Must(t, err)
 	r := &rig{dir: t.TempDir(), advertised: map[string][]string{
 		routed: {fmt.Sprint("one.kafka.test:", ports[0]), fmt.Sprint("two.kafka.test:", ports[0])},
 		ended:  {kafka.Loopback(ports[1]), kafka.Loopback(ports[2])},
 	}}
 
 	ca, err := authority.New("ca")
-	kit.Must(t, err)
+	stand.Must(t, err)
 	pair, err := ca.Issue(authority.Leaf{Name: "kafka", Hosts: []string{"127.0.0.1", "*.kafka.test"}})
-	kit.Must(t, err)
+	stand.Must(t, err)
 	r.write(t, "ca.pem", ca.PEM())
 	r.write(t, "kafka.pem", pair.Keystore())
 
@@ -63,7 +62,7 @@ func (r *rig) file(name string) string { return filepath.Join(r.dir, name) }
 
 func (r *rig) write(t *testing.T, name string, text []byte) {
 	t.Helper()
-	kit.Must(t, os.WriteFile(r.file(name), text, 0o600))
+	stand.Must(t, os.WriteFile(r.file(name), text, 0o600))
 }
 
 func (r *rig) startHAProxy(t *testing.T, routerPort int) {
@@ -92,7 +91,7 @@ listen router
 	cmd := exec.Command("haproxy", "-db", "-f", r.file("haproxy.cfg"))
 	cmd.Stderr = t.Output()
 	process, err := kafka.StartProcess(cmd)
-	kit.Must(t, err)
+	stand.Must(t, err)
 	t.Cleanup(process.Kill)
 }
 
@@ -105,7 +104,7 @@ type proxy struct {
 
 func (r *rig) serve(t *testing.T, listener string) proxy {
 	ports, err := kafka.FreePorts(3)
-	kit.Must(t, err)
+	stand.Must(t, err)
 	return proxy{ports: ports, Gate: stand.Start(t, t.Context(), fmt.Sprintf(`
 upstream:
   bootstrap_servers: [%q, %q]

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"tiergate/loadtest/rig/authority"
-	"tiergate/test/kit"
+	"tiergate/test/kit/stand"
 )
 
 // The principals of the brokers' ACLs, and tiergate's allowed_subjects.
@@ -108,7 +108,7 @@ func (c *certificates) tls(client string) *tls.Config {
 	}
 }
 
-var must = kit.Must
+var must = stand.Must
 
 func value[T any](v T, err error) func(*testing.T) T {
 	return func(t *testing.T) T {

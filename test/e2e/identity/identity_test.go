@@ -21,7 +21,6 @@ import (
 	"tiergate/loadtest/rig/gate"
 	"tiergate/loadtest/rig/kafka"
 	"tiergate/loadtest/rig/replication"
-	"tiergate/test/kit"
 	"tiergate/test/kit/security"
 	"tiergate/test/kit/stand"
 )
@@ -108,7 +107,7 @@ func (c lab) issuer(file string) string {
 
 func await(t *testing.T, what string, holds func(context.Context) error) {
 	t.Helper()
-	kit.Await(t, t.Context(), what, holds)
+	stand.Await(t, t.Context(), what, holds)
 }
 
 func equal[T comparable](got, want T) error {

@@ -10,7 +10,6 @@ import (
 	"tiergate/loadtest/load"
 	"tiergate/loadtest/report"
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/test/kit"
 	"tiergate/test/kit/stand"
 )
 
@@ -32,11 +31,11 @@ phases:
 func TestPerfTests(t *testing.T) {
 	stand.Tier(t, stand.Release)
 	stand.NeedBrokers(t)
-	kit.Must(t, kafka.Check(t.Context(), kafka.Kafka41))
+	stand.Must(t, kafka.Check(t.Context(), kafka.Kafka41))
 	s, err := load.Parse("perf-tests.yaml", []byte(perfTests))
-	kit.Must(t, err)
+	stand.Must(t, err)
 	r, err := load.Run(t.Context(), load.Options{Scenario: s, Tool: "test", Progress: progress{t}})
-	kit.Must(t, err)
+	stand.Must(t, err)
 	if r.Result.Outcome != report.Passed {
 		t.Fatalf("%s: %q", r.Result.Outcome, r.Result.Reasons)
 	}

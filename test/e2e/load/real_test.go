@@ -13,7 +13,6 @@ import (
 	"tiergate/loadtest/report"
 	"tiergate/loadtest/rig/gate"
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/test/kit"
 	"tiergate/test/kit/stand"
 )
 
@@ -82,15 +81,15 @@ func installed(t *testing.T) []string {
 func TestEveryWayToRealBrokers(t *testing.T) {
 	stand.Tier(t, stand.Release)
 	stand.NeedBrokers(t)
-	kit.Must(t, kafka.Check(t.Context(), kafka.Kafka41))
+	stand.Must(t, kafka.Check(t.Context(), kafka.Kafka41))
 	s, err := load.Parse("real.yaml", []byte(scenario))
-	kit.Must(t, err)
+	stand.Must(t, err)
 	targets := installed(t)
 	r, err := load.Run(t.Context(), load.Options{Scenario: s, Tool: "test", Progress: progress{t}, Targets: targets})
 	if r != nil {
 		t.Log("\n" + report.Text(r))
 	}
-	kit.Must(t, err)
+	stand.Must(t, err)
 	if r.Result.Outcome != report.Passed { // a proxy that is not installed is named here
 		t.Errorf("%s: %s", r.Result.Outcome, strings.Join(r.Result.Reasons, "; "))
 	}

@@ -25,7 +25,6 @@ import (
 	"tiergate/loadtest/rig/authority"
 	"tiergate/loadtest/rig/gate"
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/test/kit"
 	"tiergate/test/kit/security"
 	"tiergate/test/kit/stand"
 )
@@ -37,7 +36,7 @@ type secured struct {
 	dir, tiergate, tokenEndpoint string
 }
 
-var must = kit.Must
+var must = stand.Must
 
 func execute(t *testing.T, name string, args ...string) {
 	t.Helper()

@@ -18,7 +18,6 @@ import (
 	"time"
 
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/test/kit"
 	"tiergate/test/kit/clients"
 	"tiergate/test/kit/stand"
 )
@@ -33,7 +32,7 @@ func TestMain(m *testing.M) { os.Exit(stand.Main(m, versions())) }
 
 func progress() *slog.Logger { return slog.New(slog.NewTextHandler(os.Stdout, nil)) }
 
-var must = kit.Must
+var must = stand.Must
 
 // TestMatrix has every client call a broker directly and through tiergate. One broker runs at
 // a time, and one client.

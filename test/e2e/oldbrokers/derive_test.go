@@ -13,7 +13,7 @@ import (
 	"tiergate/codec"
 	"tiergate/loadtest/rig/cluster"
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/test/kit"
+	"tiergate/test/kit/stand"
 	"tiergate/upstream"
 )
 
@@ -86,4 +86,4 @@ func epochEnd(ctx context.Context, conn *kafka.Conn, topic string, partition, le
 	return got.LeaderEpoch, got.EndOffset, kerr.ErrorForCode(got.ErrorCode)
 }
 
-var must = kit.Must
+var must = stand.Must

@@ -28,7 +28,6 @@ import (
 	"tiergate/codec"
 	"tiergate/loadtest/rig/cluster"
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/loadtest/rig/transaction"
 )
 
 // A segment holds three batches, each of one record.
@@ -119,7 +118,7 @@ func (p *topic) transaction(n int, end kgo.TransactionEndTry) *topic {
 			return err
 		}
 		defer client.Close()
-		err = cmp.Or(client.BeginTransaction(), p.writeWith(client, n), transaction.End(p.l.Ctx, client, p.name, end))
+		err = cmp.Or(client.BeginTransaction(), p.writeWith(client, n), kafka.EndTransaction(p.l.Ctx, client, p.name, end))
 		p.end++
 		return cmp.Or(err, p.reaches(codec.LatestTimestamp, p.end).err)
 	})

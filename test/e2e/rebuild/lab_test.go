@@ -16,7 +16,6 @@ import (
 	"tiergate/loadtest/rig/cluster"
 	"tiergate/loadtest/rig/kafka"
 	"tiergate/loadtest/rig/rebuildlab"
-	"tiergate/test/kit"
 	"tiergate/test/kit/stand"
 )
 
@@ -112,7 +111,7 @@ func (l *lab) add(topics ...rebuildlab.Topic) {
 
 func (l *lab) awaitTrue(what string, done func() bool) {
 	l.T.Helper()
-	kit.AwaitTrue(l.T, l.Ctx, what, done)
+	stand.AwaitTrue(l.T, l.Ctx, what, done)
 }
 
 func (l *lab) started(p *cluster.Command, err error) *cluster.Command {

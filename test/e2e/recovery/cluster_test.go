@@ -14,7 +14,6 @@ import (
 
 	"tiergate/loadtest/rig/cluster"
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/test/kit"
 	"tiergate/test/kit/stand"
 )
 
@@ -71,7 +70,7 @@ func scratchDir(t *testing.T) string {
 		return t.TempDir()
 	}
 	dir, err := os.MkdirTemp("/dev/shm", "tiergate-recovery-")
-	kit.Must(t, err)
+	stand.Must(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	return dir
 }

@@ -23,7 +23,6 @@ import (
 
 	"tiergate/cmd/tiergate/broker/redirect"
 	"tiergate/loadtest/rig/netns"
-	"tiergate/test/kit"
 	"tiergate/test/kit/stand"
 )
 
@@ -135,7 +134,7 @@ func (p *process) expect(command, want string) {
 	}
 }
 
-var must = kit.Must
+var must = stand.Must
 
 // serve responds to each byte with a name.
 func serve(t *testing.T, l net.Listener, name string) {

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"tiergate/test/kit"
 	"tiergate/test/kit/stand"
 )
 
@@ -34,7 +33,7 @@ func TestFileOfInit(t *testing.T) {
 		s := newScene(t, r)
 		if *record != "" {
 			written := strings.ReplaceAll(string(s.output(t, "tiergate init -b @BROKER@")), s.words.Replace("@BROKER@"), "@BROKER@")
-			kit.Must(t, os.WriteFile(r.path("init.yaml"), []byte(written), 0o644))
+			stand.Must(t, os.WriteFile(r.path("init.yaml"), []byte(written), 0o644))
 		}
 		s.write(t, "init.yaml", []byte(s.words.Replace(r.read(t, "init.yaml"))))
 		s.output(t, "tiergate serve --config init.yaml --dry-run")

@@ -11,7 +11,6 @@ import (
 
 	"tiergate/loadtest/load"
 	"tiergate/loadtest/report"
-	"tiergate/test/kit"
 	"tiergate/test/kit/stand"
 )
 
@@ -21,14 +20,14 @@ func TestScenarioRuns(t *testing.T) {
 		s := newScene(t, r)
 		s.output(t, "tiergate-loadtest run scenario.yaml --out out")
 		entries, err := os.ReadDir(filepath.Join(s.folder, "out"))
-		kit.Must(t, err)
+		stand.Must(t, err)
 		var files []string
 		for _, e := range entries {
 			files = append(files, e.Name())
 		}
 		r.expectRecorded(t, "files.txt", files)
 		if *record != "" {
-			kit.Must(t, os.WriteFile(r.path("report.json"), s.read(t, "out/report.json"), 0o644))
+			stand.Must(t, os.WriteFile(r.path("report.json"), s.read(t, "out/report.json"), 0o644))
 		}
 	})
 }
@@ -48,9 +47,9 @@ func TestReportKeys(t *testing.T) {
 	stand.Tier(t, stand.CI)
 	forEachRelease(t, func(t *testing.T, r release) {
 		run, err := report.ReadFile(r.path("report.json"))
-		kit.Must(t, err)
+		stand.Must(t, err)
 		var again bytes.Buffer
-		kit.Must(t, report.WriteJSON(&again, run))
+		stand.Must(t, report.WriteJSON(&again, run))
 		if lost := without(jsonKeys(t, "", []byte(r.read(t, "report.json"))), jsonKeys(t, "", again.Bytes())); len(lost) > 0 {
 			t.Errorf("report.json has lost the keys %q", lost)
 		}

@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/test/kit"
 	"tiergate/test/kit/stand"
 )
 
@@ -82,7 +81,7 @@ func (r release) path(file string) string { return filepath.Join("testdata", str
 func (r release) read(t *testing.T, file string) string {
 	t.Helper()
 	text, err := os.ReadFile(r.path(file))
-	kit.Must(t, err)
+	stand.Must(t, err)
 	return string(text)
 }
 
@@ -127,7 +126,7 @@ func (r release) expectRecorded(t *testing.T, file string, found []string) {
 	t.Helper()
 	if *record != "" {
 		found = slices.Compact(slices.Sorted(slices.Values(found)))
-		kit.Must(t, os.WriteFile(r.path(file), []byte(strings.Join(found, "\n")+"\n"), 0o644))
+		stand.Must(t, os.WriteFile(r.path(file), []byte(strings.Join(found, "\n")+"\n"), 0o644))
 	}
 	r.expect(t, file, found)
 }

@@ -20,7 +20,6 @@ import (
 	"testing"
 
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/test/kit"
 	"tiergate/test/kit/fixture"
 	"tiergate/test/kit/stand"
 )
@@ -75,7 +74,7 @@ func TestAdminBehindProxies(t *testing.T) {
 exec unshare --map-root-user --uts --mount sh -ec 'hostname node; mount --bind "$0" /etc/hosts; exec "$@"' %q %q "$@"
 `, filepath.Join(s.folder, "hosts"), filepath.Join(binaries, "tiergate")))
 	onNode := filepath.Join(s.folder, "on-node")
-	kit.Must(t, os.Chmod(onNode, 0o700))
+	stand.Must(t, os.Chmod(onNode, 0o700))
 	g := s.serve(t, onNode)
 	s.write(t, "both.pem", append(s.read(t, "valid.pem"), s.read(t, "valid.key")...))
 	haproxy := s.reverseProxy(t, haproxyConfig, "haproxy", "-db", "-f")
@@ -89,7 +88,7 @@ exec unshare --map-root-user --uts --mount sh -ec 'hostname node; mount --bind "
 
 	// Over HTTP, a public name cannot be told from DNS rebinding.
 	s.wantPage(t, http.StatusForbidden, nginx, "http://admin.kafka.test/", browser, `add "admin.kafka.test" to admin.allowed_hosts`)
-	kit.Must(t, g.Stop())
+	stand.Must(t, g.Stop())
 	s.write(t, "tiergate.yaml", []byte(strings.Replace(string(s.read(t, "tiergate.yaml")), "admin: {", "admin: {allowed_hosts: admin.kafka.test, ", 1)))
 	s.serve(t, onNode)
 	s.wantPage(t, http.StatusOK, nginx, "http://admin.kafka.test/", browser, "<h1")
@@ -107,13 +106,13 @@ func (s *scene) reverseProxy(t *testing.T, config, program string, args ...strin
 		}
 	}
 	ports, err := kafka.FreePorts(1)
-	kit.Must(t, err)
+	stand.Must(t, err)
 	address := kafka.Loopback(ports[0])
 	s.write(t, program+".conf", fmt.Appendf(nil, config, address, s.admin))
 	cmd, output := exec.Command(path, append(args, filepath.Join(s.folder, program+".conf"))...), &fixture.LockedBuffer{}
 	cmd.Dir, cmd.Stdout, cmd.Stderr = s.folder, output, output
 	process, err := kafka.StartProcess(cmd)
-	kit.Must(t, err)
+	stand.Must(t, err)
 	t.Cleanup(process.Kill)
 	fixture.Await(t, "the port of "+program, func() bool {
 		if !process.Running() {
@@ -137,13 +136,13 @@ func (s *scene) wantPage(t *testing.T, status int, address, url, headers, text s
 		},
 	}}
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
-	kit.Must(t, err)
+	stand.Must(t, err)
 	for header := range strings.SplitSeq(headers, "|") {
 		name, value, _ := strings.Cut(header, ": ")
 		req.Header.Set(name, value)
 	}
 	resp, err := client.Do(req)
-	kit.Must(t, err)
+	stand.Must(t, err)
 	defer resp.Body.Close()
 	if body, err := io.ReadAll(resp.Body); err != nil || resp.StatusCode != status || !strings.Contains(string(body), text) {
 		t.Errorf("%s: status %d (%v), want %d and %q in:\n%.300s", url, resp.StatusCode, err, status, text, body)

@@ -23,7 +23,7 @@ import (
 	"tiergate/loadtest/rig/kafka"
 	"tiergate/loadtest/rig/sim"
 	"tiergate/loadtest/rig/tierlog"
-	"tiergate/test/kit"
+	"tiergate/test/kit/stand"
 )
 
 // scene is a simulated cluster, and a working directory with the files of a release. In those
@@ -39,11 +39,11 @@ func newScene(t *testing.T, r release) *scene {
 	t.Helper()
 	topics := append(sim.SampleTopics(), sim.Topic{Name: "__remote_log_metadata", Partitions: []*tierlog.Log{tierlog.New(0)}})
 	cluster, err := sim.New(sim.Options{Version: sim.Kafka41, Topics: topics, SystemRemoteStorage: codec.RemoteStorageEnabled})
-	kit.Must(t, err)
+	stand.Must(t, err)
 	t.Cleanup(cluster.Close)
-	kit.Must(t, cluster.RecordUploads())
+	stand.Must(t, cluster.RecordUploads())
 	ports, err := kafka.FreePorts(8)
-	kit.Must(t, err)
+	stand.Must(t, err)
 	s := &scene{folder: t.TempDir(), admin: kafka.Loopback(ports[0]), bootstrap: kafka.Loopback(ports[1]), partial: kafka.Loopback(ports[2])}
 	s.words = strings.NewReplacer(
 		"@BROKER@", cluster.Addresses()[0], "@ADMIN@", s.admin, "@BOOTSTRAP@", s.bootstrap, "@PARTIAL@", s.partial,
@@ -54,23 +54,23 @@ func newScene(t *testing.T, r release) *scene {
 	}
 	s.write(t, "secret", []byte("secret\n"))
 	ca, err := authority.SelfSigned(authority.Leaf{Name: "issuer", CA: true})
-	kit.Must(t, err)
+	stand.Must(t, err)
 	s.write(t, "issuer.pem", ca.CertPEM)
 	s.write(t, "issuer.key", ca.KeyPEM)
 	crl, err := ca.Authority().Revoke(time.Now())
-	kit.Must(t, err)
+	stand.Must(t, err)
 	s.write(t, "issuer.crl", crl)
 	s.write(t, "krb5.conf", []byte("[libdefaults]\ndefault_realm = KAFKA.TEST\n[realms]\nKAFKA.TEST = {\nkdc = 127.0.0.1:1\n}\n"))
 	keys := keytab.New()
 	err = keys.AddEntry("tiergate", "KAFKA.TEST", "secret", time.Now(), 1, etypeID.AES256_CTS_HMAC_SHA1_96)
 	text, err2 := keys.Marshal()
-	kit.Must(t, errors.Join(err, err2))
+	stand.Must(t, errors.Join(err, err2))
 	s.write(t, "keytab", text)
 	for name, notAfter := range map[string]time.Time{"valid": time.Now().AddDate(1, 0, 0), "expired": time.Now().Add(-time.Hour)} {
 		pair, err := authority.SelfSigned(authority.Leaf{
 			Name: name, Hosts: []string{"127.0.0.1", "kafka.test", "*.kafka.test"}, NotBefore: time.Now().Add(-2 * time.Hour), NotAfter: notAfter,
 		})
-		kit.Must(t, err)
+		stand.Must(t, err)
 		s.write(t, name+".pem", pair.CertPEM)
 		s.write(t, name+".key", pair.KeyPEM)
 	}
@@ -79,13 +79,13 @@ func newScene(t *testing.T, r release) *scene {
 
 func (s *scene) write(t *testing.T, file string, text []byte) {
 	t.Helper()
-	kit.Must(t, os.WriteFile(filepath.Join(s.folder, file), text, 0o600))
+	stand.Must(t, os.WriteFile(filepath.Join(s.folder, file), text, 0o600))
 }
 
 func (s *scene) read(t *testing.T, file string) []byte {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(s.folder, file))
-	kit.Must(t, err)
+	stand.Must(t, err)
 	return text
 }
 
@@ -128,9 +128,9 @@ func (s *scene) serve(t *testing.T, binary string) *gate.Gate {
 	t.Helper()
 	config := s.read(t, "tiergate.yaml")
 	g, err := gate.New(gate.Options{Binary: binary, Folder: s.folder, Admin: s.admin})
-	kit.Must(t, err)
+	stand.Must(t, err)
 	s.write(t, "tiergate.yaml", config) // New has written one with today's keys
-	kit.Must(t, g.Start(t.Context()))
+	stand.Must(t, g.Start(t.Context()))
 	t.Cleanup(func() {
 		g.Kill()
 		if t.Failed() {

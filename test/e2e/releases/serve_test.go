@@ -18,7 +18,6 @@ import (
 
 	"tiergate/loadtest/rig/gate"
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/test/kit"
 	"tiergate/test/kit/stand"
 )
 
@@ -76,7 +75,7 @@ func outputKeys(t *testing.T, s *scene, g *gate.Gate) []string {
 	}
 	keys := lineKeys(t, "offsets", offsets)
 	process, err := g.Get(t.Context(), "/process")
-	kit.Must(t, err)
+	stand.Must(t, err)
 	keys = append(keys, jsonKeys(t, "/process", []byte(process))...)
 	keys = append(keys, jsonKeys(t, "check", s.run(t, "tiergate check --config tiergate.yaml --json").stdout.Bytes())...)
 	keys = append(keys, lineKeys(t, "replicas", s.run(t, "tiergate replicas -b @BROKER@ --json").stdout.Bytes())...)
@@ -89,7 +88,7 @@ var stopLines = regexp.MustCompile(`.*"msg":"stopping(?s:.*)`)
 func requestMetadata(t *testing.T, address string) {
 	t.Helper()
 	conn, err := kafka.Dial(t.Context(), address, "releases")
-	kit.Must(t, err)
+	stand.Must(t, err)
 	defer conn.Close()
 	if _, err := conn.Request(t.Context(), kafka.MetadataRequest("orders")); err != nil {
 		t.Fatal(err)
@@ -100,9 +99,9 @@ func requestMetadata(t *testing.T, address string) {
 func route(t *testing.T, method, address, path string) string {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, "http://"+address+path, nil)
-	kit.Must(t, err)
+	stand.Must(t, err)
 	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req) // follows no redirect
-	kit.Must(t, err)
+	stand.Must(t, err)
 	defer resp.Body.Close()
 	media, _, _ := strings.Cut(resp.Header.Get("Content-Type"), ";")
 	return fmt.Sprint(method, " ", path, " ", resp.StatusCode, " ", media)
@@ -114,7 +113,7 @@ var label = regexp.MustCompile(`(\w+)="([^"]*)"`)
 func series(t *testing.T, g *gate.Gate) []string {
 	t.Helper()
 	page, err := g.Get(t.Context(), "/metrics")
-	kit.Must(t, err)
+	stand.Must(t, err)
 	var all []string
 	metric := "" // name and type
 	for line := range strings.Lines(page) {
@@ -145,7 +144,7 @@ func series(t *testing.T, g *gate.Gate) []string {
 func readLog(t *testing.T, g *gate.Gate) []byte {
 	t.Helper()
 	log, err := os.ReadFile(g.LogPath())
-	kit.Must(t, err)
+	stand.Must(t, err)
 	return log[:bytes.LastIndexByte(log, '\n')+1]
 }
 

@@ -25,7 +25,6 @@ import (
 	"tiergate/codec"
 	"tiergate/loadtest/rig/gate"
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/test/kit"
 	"tiergate/test/kit/stand"
 )
 
@@ -65,7 +64,7 @@ func TestUpgrade(t *testing.T) {
 func install(t *testing.T, folder, path string) {
 	t.Helper()
 	_ = os.Remove(path)
-	kit.Must(t, os.Symlink(filepath.Join(folder, "tiergate"), path))
+	stand.Must(t, os.Symlink(filepath.Join(folder, "tiergate"), path))
 }
 
 func servingProcess(t *testing.T, g *gate.Gate) int {
@@ -75,7 +74,7 @@ func servingProcess(t *testing.T, g *gate.Gate) int {
 	if err == nil {
 		err = json.Unmarshal([]byte(text), &process)
 	}
-	kit.Must(t, err)
+	stand.Must(t, err)
 	return process.PID
 }
 
@@ -88,7 +87,7 @@ func startTraffic(t *testing.T, bootstrap string) *traffic {
 	t.Helper()
 	const topic = "sensors" // empty at the start
 	client, err := kgo.NewClient(kgo.SeedBrokers(bootstrap), kgo.DefaultProduceTopic(topic), kgo.ConsumeTopics(topic), kgo.ProducerLinger(0))
-	kit.Must(t, err)
+	stand.Must(t, err)
 	var running sync.WaitGroup
 	t.Cleanup(func() {
 		running.Wait()

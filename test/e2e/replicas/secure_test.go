@@ -16,7 +16,6 @@ import (
 	"tiergate/loadtest/rig/authority"
 	"tiergate/loadtest/rig/kafka"
 	"tiergate/loadtest/rig/replication"
-	"tiergate/test/kit"
 	"tiergate/test/kit/security"
 	"tiergate/test/kit/stand"
 )
@@ -28,12 +27,12 @@ func TestSASLOverTLS(t *testing.T) {
 	dir := t.TempDir()
 	ca, keystore, password := filepath.Join(dir, "ca.pem"), filepath.Join(dir, "broker.pem"), filepath.Join(dir, "password")
 	issuer, err := authority.New("brokers")
-	kit.Must(t, err)
+	stand.Must(t, err)
 	pair, err := issuer.Issue(authority.Leaf{Name: "broker", Hosts: []string{"127.0.0.1"}})
 	if err == nil {
 		err = errors.Join(authority.Write(ca, issuer.PEM()), authority.Write(keystore, pair.Keystore()), os.WriteFile(password, []byte("tiergate-secret"), 0o600))
 	}
-	kit.Must(t, err)
+	stand.Must(t, err)
 	properties := security.AuthorizerProperties()
 	maps.Copy(properties, security.TLSProperties(replication.Listener, keystore, ca, security.ClientCertificatesNone))
 	properties["sasl.mechanism.inter.broker.protocol"] = "PLAIN"

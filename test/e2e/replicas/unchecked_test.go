@@ -10,7 +10,6 @@ import (
 
 	"tiergate/loadtest/rig/kafka"
 	"tiergate/loadtest/rig/replication"
-	"tiergate/test/kit"
 	"tiergate/test/kit/stand"
 )
 
@@ -29,7 +28,7 @@ func TestRemoteLogsThatCannotBeChecked(t *testing.T) {
 	t.Run("another manager", func(t *testing.T) {
 		stand.NeedBrokers(t)
 		jars, err := kafka.Fetch(t.Context(), kafka.Kafka41, slog.New(slog.DiscardHandler))
-		kit.Must(t, err)
+		stand.Must(t, err)
 		classes := t.TempDir()
 		if out, err := exec.Command("javac", "-proc:none", "-cp", jars.ClassPath(), "-d", classes, "testdata/IdleManager.java").CombinedOutput(); err != nil {
 			t.Fatalf("javac: %v: %s", err, out)

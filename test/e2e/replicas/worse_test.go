@@ -24,7 +24,6 @@ import (
 	"tiergate/loadtest/rig/cluster"
 	"tiergate/loadtest/rig/kafka"
 	"tiergate/loadtest/rig/replication"
-	"tiergate/test/kit"
 	"tiergate/test/kit/security"
 	"tiergate/test/kit/stand"
 )
@@ -50,7 +49,7 @@ func launchPair(t *testing.T) *pair {
 		"listener.name.replication.plain.sasl.jaas.config": `org.apache.kafka.common.security.plain.PlainLoginModule required ` +
 			`username="broker" password="broker-secret" user_broker="broker-secret" user_tiergate="tiergate-secret";`,
 	})
-	kit.Must(t, os.WriteFile(password, []byte("tiergate-secret"), 0o600))
+	stand.Must(t, os.WriteFile(password, []byte("tiergate-secret"), 0o600))
 	c := new(pair)
 	c.lab = launch(t, replication.Options{
 		Version: kafka.Kafka41, Mode: replication.Requested, Protocol: "SASL_PLAINTEXT", Properties: properties,

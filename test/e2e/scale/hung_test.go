@@ -18,7 +18,6 @@ import (
 
 	"tiergate/loadtest/rig/cluster"
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/test/kit"
 	"tiergate/test/kit/stand"
 	"tiergate/upstream/monitor/overdue"
 )
@@ -77,7 +76,7 @@ func BenchmarkHungCopy(b *testing.B) {
 		}
 		return nil
 	}
-	kit.Await(b, ctx, "the copy to become overdue", check)
+	stand.Await(b, ctx, "the copy to become overdue", check)
 	for b.Loop() {
 		must(b, check(ctx))
 	}

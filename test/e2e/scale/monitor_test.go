@@ -16,7 +16,6 @@ import (
 	"tiergate/loadtest/rig/cluster"
 	"tiergate/loadtest/rig/gate"
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/test/kit"
 	"tiergate/test/kit/stand"
 )
 
@@ -137,4 +136,4 @@ func compareMonitor(b *testing.B, g *stand.Gate, client *kgo.Client, topics []st
 	b.Logf("%d offsets of the monitor are what a client gets", len(want))
 }
 
-var must = kit.Must
+var must = stand.Must

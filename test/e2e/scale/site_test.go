@@ -23,7 +23,6 @@ import (
 	"tiergate/codec"
 	"tiergate/loadtest/rig/cluster"
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/test/kit"
 	"tiergate/test/kit/stand"
 )
 
@@ -147,7 +146,7 @@ func (s *site) allow(t *testing.T, user string, acls *kadm.ACLBuilder) {
 
 // replicateMetadata gives __remote_log_metadata three replicas, as in production, and none on the spare node.
 func (s *site) replicateMetadata(t *testing.T) {
-	kit.Await(t, t.Context(), "three replicas of the metadata", func(ctx context.Context) error {
+	stand.Await(t, t.Context(), "three replicas of the metadata", func(ctx context.Context) error {
 		topics, err := s.Admin().ListTopicsWithInternal(ctx, codec.RemoteLogMetadata)
 		if err != nil {
 			return err

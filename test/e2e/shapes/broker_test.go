@@ -17,7 +17,7 @@ import (
 
 	"tiergate/codec"
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/test/kit"
+	"tiergate/test/kit/stand"
 )
 
 // server accepts connections, and can end them all.
@@ -31,7 +31,7 @@ type server struct {
 func listen(t *testing.T, address string, serve func(net.Conn)) *server {
 	t.Helper()
 	l, err := net.Listen("tcp", address)
-	kit.Must(t, err)
+	stand.Must(t, err)
 	s := &server{Listener: l}
 	t.Cleanup(s.stop)
 	go func() {

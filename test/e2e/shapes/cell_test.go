@@ -25,7 +25,6 @@ import (
 	"tiergate/loadtest/rig/kafka"
 	"tiergate/loadtest/rig/sim"
 	"tiergate/loadtest/rig/tierlog"
-	"tiergate/test/kit"
 	"tiergate/test/kit/stand"
 )
 
@@ -74,12 +73,12 @@ func (c *cell) file(name string) string { return filepath.Join(c.dir, name) }
 func (c *cell) writeSecrets() {
 	var err error
 	c.ca, err = authority.New("ca")
-	kit.Must(c.t, err)
+	stand.Must(c.t, err)
 	pair, err := c.ca.Issue(authority.Leaf{Name: "kafka", Hosts: []string{"127.0.0.1", "*.kafka.test"}})
-	kit.Must(c.t, err)
+	stand.Must(c.t, err)
 	c.serverTLS = &tls.Config{Certificates: []tls.Certificate{pair.TLS()}}
-	kit.Must(c.t, os.WriteFile(c.file("ca.pem"), c.ca.PEM(), 0o600))
-	kit.Must(c.t, os.WriteFile(c.file("password"), []byte(user.Pass), 0o600))
+	stand.Must(c.t, os.WriteFile(c.file("ca.pem"), c.ca.PEM(), 0o600))
+	stand.Must(c.t, os.WriteFile(c.file("password"), []byte(user.Pass), 0o600))
 }
 
 func freshTopic(i int) string { return fmt.Sprint("fresh-", i) }
@@ -105,12 +104,12 @@ func (c *cell) startSim() {
 
 	var err error
 	c.sim, err = sim.New(opts)
-	kit.Must(c.t, err)
+	stand.Must(c.t, err)
 	c.t.Cleanup(c.sim.Close)
 	for _, topic := range opts.Topics {
-		kit.Must(c.t, c.sim.MoveLeader(topic.Name, 0, 0))
+		stand.Must(c.t, c.sim.MoveLeader(topic.Name, 0, 0))
 	}
-	kit.Must(c.t, c.sim.MoveLeader(affectedTopic, 0, 1))
+	stand.Must(c.t, c.sim.MoveLeader(affectedTopic, 0, 1))
 }
 
 // renamed returns the places whose advertised address is not the one to dial.
@@ -169,7 +168,7 @@ func (c *cell) startGate() {
 	c.ports = c.freePorts(1 + len(c.brokers))
 	var err error
 	c.gate, err = gate.Start(c.t.Context(), gate.Options{Binary: stand.Binary(), Folder: c.dir, Config: c.config()})
-	kit.Must(c.t, err)
+	stand.Must(c.t, err)
 	c.t.Cleanup(func() {
 		// After an upgrade, only the successor is in the process group.
 		syscall.Kill(-c.gate.Process().PID(), syscall.SIGKILL)

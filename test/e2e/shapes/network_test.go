@@ -12,7 +12,7 @@ import (
 	"net"
 
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/test/kit"
+	"tiergate/test/kit/stand"
 )
 
 // path is what lies between tiergate and the brokers.
@@ -48,7 +48,7 @@ type shape struct {
 
 func (c *cell) freePorts(n int) []int {
 	ports, err := kafka.FreePorts(n)
-	kit.Must(c.t, err)
+	stand.Must(c.t, err)
 	return ports
 }
 

@@ -16,7 +16,7 @@ import (
 
 	"tiergate/codec"
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/test/kit"
+	"tiergate/test/kit/stand"
 	"tiergate/upstream/lookup"
 )
 
@@ -140,7 +140,7 @@ func await[T comparable](c *cell, what string, want T, get func() T) {
 func (c *cell) keepWorking(node int) {
 	ctx := c.t.Context()
 	conn, err := c.connect(ctx, c.nodePort(node), nil)
-	kit.Must(c.t, err)
+	stand.Must(c.t, err)
 	go func() {
 		defer conn.Close()
 		for ctx.Err() == nil {

@@ -9,7 +9,6 @@ import (
 	"sync"
 	"testing"
 
-	"tiergate/test/kit"
 	"tiergate/test/kit/stand"
 )
 
@@ -95,7 +94,7 @@ var events = []event{
 	{
 		name: "a broker is removed",
 		play: func(c *cell) {
-			kit.Must(c.t, c.sim.MoveLeader(affectedTopic, 0, 0))
+			stand.Must(c.t, c.sim.MoveLeader(affectedTopic, 0, 0))
 			c.brokers[1].removed.Store(true)
 			c.brokers[1].server.stop()
 		},
@@ -112,8 +111,8 @@ var events = []event{
 	{
 		name: "tiergate restarts",
 		play: func(c *cell) {
-			kit.Must(c.t, c.gate.Stop())
-			kit.Must(c.t, c.gate.Start(c.t.Context()))
+			stand.Must(c.t, c.gate.Stop())
+			stand.Must(c.t, c.gate.Start(c.t.Context()))
 			c.returnToNode()
 		},
 	},

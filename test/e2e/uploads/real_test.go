@@ -24,7 +24,6 @@ import (
 	"tiergate/loadtest/rig/cluster"
 	"tiergate/loadtest/rig/gate"
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/test/kit"
 	"tiergate/test/kit/stand"
 )
 
@@ -78,7 +77,7 @@ upstream: {bootstrap_servers: ["%s"]}
 listeners: [{name: a, bootstrap: %q, nodes: "127.0.0.1:%d-%d", first_node_id: 1, advertised_host: 127.0.0.1}]
 monitor: {interval: 1s}
 `, strings.Join(f.cluster.BootstrapServers(), `", "`), kafka.Loopback(f.ports[0]), f.ports[1], f.ports[brokers]))
-	kit.Await(t, t.Context(), "all partitions", func(ctx context.Context) error { return f.scrape(ctx, 1, 2, 3) })
+	stand.Await(t, t.Context(), "all partitions", func(ctx context.Context) error { return f.scrape(ctx, 1, 2, 3) })
 	return f
 }
 
@@ -112,7 +111,7 @@ func (f *fleet) fill(t *testing.T) {
 			t.Fatalf("partitions of %s by leader: %v", topic, f.leads[topic])
 		}
 	}
-	kit.Await(t, t.Context(), "the uploads", func(ctx context.Context) error {
+	stand.Await(t, t.Context(), "the uploads", func(ctx context.Context) error {
 		all, err := kafka.LookUp(ctx, client, uploaded, brokers)
 		for _, l := range all {
 			if l.Local.Offset != closed {
@@ -129,7 +128,7 @@ func (f *fleet) testSilentBroker(t *testing.T) {
 	must(t, syscall.Kill(pid, syscall.SIGSTOP))
 	defer syscall.Kill(pid, syscall.SIGCONT)
 	end := time.Now().Add(*silence)
-	kit.Await(t, t.Context(), "the first timeout", func(ctx context.Context) error {
+	stand.Await(t, t.Context(), "the first timeout", func(ctx context.Context) error {
 		return f.gauge(ctx, `tiergate_monitor_partitions_unknown{reason="no_offsets"}`, 2)
 	})
 	rounds := 0
@@ -143,18 +142,18 @@ func (f *fleet) testSilentBroker(t *testing.T) {
 	}
 	t.Logf("%d responses to -6 and %d scrapes, all right", 4*rounds, rounds)
 	must(t, syscall.Kill(pid, syscall.SIGCONT))
-	kit.Await(t, t.Context(), "the broker's return", func(ctx context.Context) error { return f.scrape(ctx, 1, 2, 3) })
+	stand.Await(t, t.Context(), "the broker's return", func(ctx context.Context) error { return f.scrape(ctx, 1, 2, 3) })
 }
 
 // The leader's metadata manager cannot start, so it returns -4 above 0 and no offset for -5.
 func (f *fleet) testUnawareLeader(t *testing.T) {
 	ctx, node := t.Context(), f.cluster.Node(1) // the controller: another node would wait for the end of its session
 	stand.RestartUnaware(t, node, func() {
-		kit.Await(t, t.Context(), "an unknown partition", func(ctx context.Context) error {
+		stand.Await(t, t.Context(), "an unknown partition", func(ctx context.Context) error {
 			return f.gauge(ctx, `tiergate_monitor_partitions_unknown{reason="leader_unaware"}`, 1)
 		})
 	})
-	kit.Await(t, t.Context(), "all leaders", func(ctx context.Context) error {
+	stand.Await(t, t.Context(), "all leaders", func(ctx context.Context) error {
 		return f.gauge(ctx, `tiergate_monitor_partitions_without_offsets`, 1)
 	})
 	must(t, f.pendingUpload(ctx, 1, uploaded, -1))
@@ -241,4 +240,4 @@ func (f *fleet) labels(topic string, leader int32) string {
 	return fmt.Sprintf(`{partition="%d",topic=%q}`, f.leads[topic][leader], topic)
 }
 
-var must = kit.Must
+var must = stand.Must

@@ -19,7 +19,6 @@ import (
 
 	"tiergate/loadtest/rig/cluster"
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/test/kit"
 	"tiergate/test/kit/stand"
 )
 
@@ -40,7 +39,7 @@ func (f *fleet) testHealthyReplicas(t *testing.T) {
 		return exec.CommandContext(ctx, stand.Binary(), "replicas", "-b", address, "-t", topic).CombinedOutput()
 	}
 	allIntact := func(address string) {
-		kit.Await(t, t.Context(), "intact replicas", func(context.Context) error {
+		stand.Await(t, t.Context(), "intact replicas", func(context.Context) error {
 			began := time.Now()
 			out, err := run(address)
 			if want := fmt.Sprintf("%[1]d replicas: %[1]d intact; 0 not in sync.\n", brokers**replicated); err != nil || !bytes.HasSuffix(out, []byte(want)) {

@@ -14,7 +14,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tiergate/test/kit"
 	"tiergate/test/kit/stand"
 )
 
@@ -36,7 +35,7 @@ func (f *fleet) testKept(t *testing.T) {
 	monitored := *f
 	monitored.gate = stand.Start(t, ctx, fmt.Sprintf("upstream: {bootstrap_servers: [%q]}\nmonitor: {interval: 1s, topics: [%s]}\n",
 		f.cluster.BootstrapServers()[0], topic))
-	kit.Await(t, ctx, "segments that stay", func(ctx context.Context) error {
+	stand.Await(t, ctx, "segments that stay", func(ctx context.Context) error {
 		got, err := monitored.values(ctx, topic)
 		if err != nil {
 			return err

@@ -17,7 +17,6 @@ import (
 
 	"tiergate/loadtest/rig/cluster"
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/loadtest/rig/transaction"
 	"tiergate/upstream/monitor/overdue"
 )
 
@@ -265,7 +264,7 @@ func shortTransactions(_ context.Context, tb *table, r *row) error {
 	open := false
 	tb.repeat(r, 4*time.Second, func(ctx context.Context) error {
 		if open {
-			if err := transaction.End(ctx, producer, r.topic, kgo.TryCommit); err != nil {
+			if err := kafka.EndTransaction(ctx, producer, r.topic, kgo.TryCommit); err != nil {
 				return err
 			}
 		}

@@ -15,9 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/loadtest/rig/deletion"
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/loadtest/rig/transaction"
 )
 
 // testCalls has a client of each kind do all that clients do: produce, consume in groups of
@@ -140,7 +138,7 @@ func (c *franzCalls) produceAndConsume(t *testing.T, ctx context.Context) {
 	for text, end := range map[string]kgo.TransactionEndTry{"committed ": kgo.TryCommit, "aborted ": kgo.TryAbort} {
 		must(t, p.BeginTransaction())
 		c.send(t, ctx, p, c.topic, text, 100)
-		must(t, transaction.End(ctx, p, c.topic, end))
+		must(t, kafka.EndTransaction(ctx, p, c.topic, end))
 	}
 	p.Close()
 
@@ -207,7 +205,7 @@ func (c *franzCalls) alter(t *testing.T, ctx context.Context) {
 	}))
 	until := make(kadm.Offsets)
 	until.AddOffset(c.topic, 0, 10, -1)
-	_, err = deletion.Records(ctx, c.admin, until)
+	_, err = kafka.DeleteRecords(ctx, c.admin, until)
 	must(t, err)
 	offsets, err := c.admin.ListStartOffsets(ctx, c.topic)
 	must(t, err)

@@ -20,7 +20,6 @@ import (
 
 	"tiergate/loadtest/rig/cluster"
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/test/kit"
 	programs "tiergate/test/kit/clients"
 	"tiergate/test/kit/stand"
 )
@@ -240,7 +239,7 @@ func (w *whole) moveLeaders(t *testing.T, ctx context.Context, to leaders) {
 			reassign.Assign(topic, int32(p), replicas)
 		}
 	}
-	kit.Await(t, ctx, "leaders to be moved", func(ctx context.Context) error {
+	stand.Await(t, ctx, "leaders to be moved", func(ctx context.Context) error {
 		if w.checkLeaders(ctx, to) == nil {
 			return nil
 		}

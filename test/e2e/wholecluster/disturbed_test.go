@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/test/kit"
+	"tiergate/test/kit/stand"
 )
 
 // numbered are clients of each kind that produce numbers, idempotently, and consume them in
@@ -181,7 +181,7 @@ func (n *numbered) awaitProgress(t *testing.T, ctx context.Context) {
 	t.Helper()
 	const more = 20
 	before := make(map[string]int64)
-	kit.Await(t, ctx, fmt.Sprintf("%d more records of each client", more), func(ctx context.Context) error {
+	stand.Await(t, ctx, fmt.Sprintf("%d more records of each client", more), func(ctx context.Context) error {
 		offsets, err := n.admin.ListEndOffsets(ctx, n.topics...)
 		if err := errors.Join(err, offsets.Error()); err != nil {
 			return err

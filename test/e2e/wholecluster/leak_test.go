@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tiergate/test/kit"
+	"tiergate/test/kit/stand"
 )
 
 // testLeakIsSeen leads every client elsewhere on purpose, through a listener that passes
@@ -26,7 +26,7 @@ func testLeakIsSeen(t *testing.T, ctx context.Context, w *whole) {
 	slices.Sort(want)
 	await := func(what string, seen func() (targets, error)) {
 		t.Helper()
-		kit.Await(t, ctx, fmt.Sprintf("%s to be led to %v", what, want), func(context.Context) error {
+		stand.Await(t, ctx, fmt.Sprintf("%s to be led to %v", what, want), func(context.Context) error {
 			all, err := seen()
 			if got := all.elsewhere(w.allowed()); err == nil && !slices.Equal(got, want) {
 				err = fmt.Errorf("of %v what was noticed is %v", all, got)

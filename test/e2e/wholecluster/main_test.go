@@ -14,7 +14,6 @@ import (
 	"testing"
 
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/test/kit"
 	programs "tiergate/test/kit/clients"
 	"tiergate/test/kit/stand"
 )
@@ -95,4 +94,4 @@ func command(ctx context.Context, name string, args ...string) error {
 
 func progress() *slog.Logger { return slog.New(slog.NewTextHandler(os.Stdout, nil)) }
 
-var must = kit.Must
+var must = stand.Must

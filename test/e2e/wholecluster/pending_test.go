@@ -14,9 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/codec"
-	"tiergate/loadtest/rig/deletion"
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/test/kit"
 	"tiergate/test/kit/stand"
 )
 
@@ -65,7 +63,7 @@ func (p *pendingTopic) appendSegment(t *testing.T, ctx context.Context, partitio
 // storage, or deleted.
 func (p *pendingTopic) awaitUpload(t *testing.T, ctx context.Context, partition int32) {
 	t.Helper()
-	kit.Await(t, ctx, fmt.Sprintf("an upload of %s-%d", p.name, partition), func(ctx context.Context) error {
+	stand.Await(t, ctx, fmt.Sprintf("an upload of %s-%d", p.name, partition), func(ctx context.Context) error {
 		tiered, start := p.lookup(t, ctx, partition, codec.LatestTieredTimestamp), p.lookup(t, ctx, partition, codec.EarliestTimestamp)
 		if tiered+1 < p.active[partition] && start < p.active[partition] {
 			return fmt.Errorf("uploaded up to %d, deleted before %d, and the active segment begins at %d", tiered, start, p.active[partition])
@@ -92,7 +90,7 @@ func (p *pendingTopic) deleteTo(t *testing.T, ctx context.Context, partition int
 	t.Helper()
 	until := make(kadm.Offsets)
 	until.AddOffset(p.name, partition, offset, -1)
-	_, err := deletion.Records(ctx, p.admin, until)
+	_, err := kafka.DeleteRecords(ctx, p.admin, until)
 	must(t, err)
 }
 

@@ -21,7 +21,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/test/kit"
 	programs "tiergate/test/kit/clients"
 	"tiergate/test/kit/security"
 	"tiergate/test/kit/stand"
@@ -91,7 +90,7 @@ func (w *whole) prepareResume(t *testing.T, ctx context.Context) {
 	}
 
 	// The first search for a coordinator creates its topic.
-	kit.Await(t, ctx, "coordinators", func(ctx context.Context) error {
+	stand.Await(t, ctx, "coordinators", func(ctx context.Context) error {
 		return errors.Join(w.admin.FindGroupCoordinators(ctx, "any").Error(), w.admin.FindTxnCoordinators(ctx, "any").Error())
 	})
 	w.moveLeaders(t, ctx, shifted(0, nodes, "__consumer_offsets", "__transaction_state"))
@@ -107,7 +106,7 @@ func (s *scene) newName(role string) string {
 		find = s.admin.FindTxnCoordinators
 	}
 	var name string
-	kit.Await(s.t, s.ctx, "a name that the last node coordinates", func(ctx context.Context) error {
+	stand.Await(s.t, s.ctx, "a name that the last node coordinates", func(ctx context.Context) error {
 		name = fmt.Sprintf("%s-%d", resumeTopic, lastName.Add(1))
 		if found := find(ctx, name)[name]; found.Err != nil || found.NodeID != nodes {
 			return fmt.Errorf("the coordinator is %+v", found)
@@ -124,7 +123,7 @@ func (s *scene) play(repair func()) {
 		players = append(players, s.start(name, roles))
 	}
 	for _, p := range players {
-		kit.Await(s.t, s.ctx, p.name+" to start", p.all(func(call, result string) bool {
+		stand.Await(s.t, s.ctx, p.name+" to start", p.all(func(call, result string) bool {
 			if want := s.fatalError(p, call); want != "" {
 				return result == want
 			}
@@ -154,7 +153,7 @@ func (s *scene) awaitSign() {
 	if s.sign == nil {
 		return
 	}
-	kit.Await(s.t, s.ctx, "a sign of the state", func(ctx context.Context) error {
+	stand.Await(s.t, s.ctx, "a sign of the state", func(ctx context.Context) error {
 		count, err := s.gate.Metric(ctx, s.sign[0], s.sign[1:]...)
 		if err == nil && count == 0 {
 			return fmt.Errorf("%v is 0", s.sign)

@@ -16,7 +16,6 @@ import (
 
 	"tiergate/loadtest/rig/fault"
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/test/kit"
 	programs "tiergate/test/kit/clients"
 	"tiergate/test/kit/stand"
 )
@@ -109,7 +108,7 @@ func (s *scene) config() string {
 func (s *scene) launch(sign ...string) {
 	s.sign = sign
 	s.gate = stand.Launch(s.t, s.config())
-	kit.Await(s.t, s.ctx, "tiergate to run", func(ctx context.Context) error {
+	stand.Await(s.t, s.ctx, "tiergate to run", func(ctx context.Context) error {
 		if !s.gate.Process().Running() {
 			s.t.Fatal("tiergate has ended")
 		}

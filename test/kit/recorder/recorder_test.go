@@ -16,7 +16,7 @@ import (
 
 	"tiergate/codec"
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/test/kit"
+	"tiergate/test/kit/stand"
 )
 
 // echoBroker responds to every request with a bare Heartbeat v0 response: size, correlation id
@@ -24,7 +24,7 @@ import (
 func echoBroker(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	kit.Must(t, err)
+	stand.Must(t, err)
 	t.Cleanup(func() { l.Close() })
 	go func() {
 		for {
@@ -65,13 +65,13 @@ func testContext(t *testing.T) context.Context {
 func TestRecorderKeepsWholeFramesOfBothDirections(t *testing.T) {
 	ctx := testContext(t)
 	r, err := Start("127.0.0.1:0", echoBroker(t))
-	kit.Must(t, err)
+	stand.Must(t, err)
 	defer r.Close()
 	c, err := kafka.Dial(ctx, r.Address(), "me")
-	kit.Must(t, err)
+	stand.Must(t, err)
 	frame, id := c.Frame(&kmsg.HeartbeatRequest{Group: "g"})
 	for i := range frame { // one byte at a time: the recorder must put frames together
-		kit.Must(t, c.SendBytes(ctx, frame[i:i+1]))
+		stand.Must(t, c.SendBytes(ctx, frame[i:i+1]))
 	}
 	if _, err := c.Receive(ctx); err != nil {
 		t.Fatal(err)
@@ -80,10 +80,10 @@ func TestRecorderKeepsWholeFramesOfBothDirections(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.Close()
-	kit.Must(t, r.AwaitEnd(ctx))
+	stand.Must(t, r.AwaitEnd(ctx))
 	s := r.Sessions()[0]
 	exchanges, err := s.Exchanges()
-	kit.Must(t, err)
+	stand.Must(t, err)
 	if len(exchanges) != 1 || !slices.Equal(exchanges[0].Request, frame) || codec.ResponseCorrelationID(exchanges[0].Response) != id {
 		t.Errorf("got %x\nwant one exchange with the request %x", exchanges, frame)
 	}
@@ -95,20 +95,20 @@ func TestRecorderKeepsWholeFramesOfBothDirections(t *testing.T) {
 func TestRecorderPassesHalfCloseOn(t *testing.T) {
 	ctx := testContext(t)
 	r, err := Start("127.0.0.1:0", echoBroker(t))
-	kit.Must(t, err)
+	stand.Must(t, err)
 	defer r.Close()
 	conn, err := net.Dial("tcp", r.Address())
-	kit.Must(t, err)
+	stand.Must(t, err)
 	defer conn.Close()
 	frame := kmsg.NewRequestFormatter().AppendRequest(nil, &kmsg.HeartbeatRequest{}, 7)
 	if _, err := conn.Write(frame); err != nil {
 		t.Fatal(err)
 	}
-	kit.Must(t, conn.(*net.TCPConn).CloseWrite())
+	stand.Must(t, conn.(*net.TCPConn).CloseWrite())
 	deadline, _ := ctx.Deadline()
 	conn.SetReadDeadline(deadline)
 	got, err := io.ReadAll(conn)
-	kit.Must(t, err)
+	stand.Must(t, err)
 	if want := "00000006000000070000"; hex.EncodeToString(got) != want {
 		t.Errorf("after the end of our side: got %x, want %s", got, want)
 	}

@@ -11,7 +11,6 @@ import (
 
 	"tiergate/loadtest/rig/cluster"
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/test/kit"
 )
 
 // Base is what the suites of the broker tools embed beside their cluster. Methods without an error result fail the test.
@@ -37,7 +36,7 @@ func NewBase(t *testing.T) Base {
 // Must ends the test if there is an error.
 func (b *Base) Must(err error) {
 	b.T.Helper()
-	kit.Must(b.T, err)
+	Must(b.T, err)
 }
 
 // Poll waits until condition returns nil. Unlike Await, it may be called from any goroutine.

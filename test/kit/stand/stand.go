@@ -14,7 +14,6 @@ import (
 
 	"tiergate/loadtest/rig/gate"
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/test/kit"
 )
 
 // Main is what TestMain of a package does that starts tiergate: it builds the binary, with flags as in
@@ -70,7 +69,7 @@ func Brokers(tb testing.TB, options kafka.Options) *kafka.Cluster {
 	NeedBrokers(tb)
 
 	c, err := kafka.Launch(context.Background(), options)
-	kit.Must(tb, err)
+	Must(tb, err)
 	tb.Cleanup(c.Close)
 	return c
 }
@@ -120,7 +119,7 @@ func Launch(tb testing.TB, config string) *Gate {
 
 func (g *Gate) launch() {
 	g.tb.Helper()
-	kit.Must(g.tb, g.Launch())
+	Must(g.tb, g.Launch())
 }
 
 func (g *Gate) awaitReady(ctx context.Context) {

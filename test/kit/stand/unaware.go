@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/test/kit"
 )
 
 // MetadataServers is the property that says where a broker's RemoteLogMetadataManager connects to.
@@ -21,7 +20,7 @@ const MetadataServers = "rlmm.config.remote.log.metadata.common.client.bootstrap
 func RestartUnaware(tb testing.TB, node *kafka.Node, seen func()) {
 	tb.Helper()
 	nobody, err := kafka.FreePorts(1)
-	kit.Must(tb, err)
+	Must(tb, err)
 	if err := errors.Join(
 		node.Stop(tb.Context()),
 		node.SetProperty(MetadataServers, kafka.Loopback(nobody[0])),

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 )
 
 // Cause says why a closed segment is not uploaded. It serves as a metric label and as a JSON value. It is empty if it is
@@ -140,7 +140,7 @@ func (e Evidence) ofCause() string {
 		if e.Failed == 1 {
 			return "the last copy has failed"
 		}
-		return fmt.Sprintf("at least %s copies in a row have failed", number.Grouped(int(e.Failed)))
+		return fmt.Sprintf("at least %s copies in a row have failed", output.Grouped(int(e.Failed)))
 	case CopyHangs:
 		return "one copy has been running for " + InWords(e.For)
 	case OpenTransaction:

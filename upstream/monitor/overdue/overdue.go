@@ -9,8 +9,7 @@ import (
 	"fmt"
 	"time"
 
-	"tiergate/internal/number"
-	"tiergate/upstream/monitor/upload"
+	"tiergate/internal/output"
 )
 
 // After is the default of how long a closed segment may be due for upload before its partition is overdue. A healthy broker
@@ -120,9 +119,9 @@ type Sample struct {
 	// Responds is true if the leader has returned the end. Its log then has a size, even if other offsets are missing.
 	Responds bool
 	// Offsets is nil if an offset is missing.
-	Offsets *upload.Offsets
+	Offsets *Offsets
 	// Config is needed only if the offsets do not show how far the partition is uploaded. The tracker fills in the others.
-	Config        upload.Topic
+	Config        Topic
 	LocalLogStart int64
 
 	// The tracker fills in the other fields. LocalBytes is the size of the leader's log, and PendingBytes an estimate of
@@ -173,7 +172,7 @@ func (t *Tally) Trouble() string {
 	case 1:
 		return "1 partition is overdue, " + t.By()
 	default:
-		return fmt.Sprintf("%s partitions are overdue, %s", number.Grouped(n), t.By())
+		return fmt.Sprintf("%s partitions are overdue, %s", output.Grouped(n), t.By())
 	}
 }
 
@@ -185,7 +184,7 @@ func Doubt(partitions int) string {
 	case 1:
 		return "it is unknown whether 1 partition is overdue"
 	}
-	return fmt.Sprintf("it is unknown whether %s partitions are overdue", number.Grouped(partitions))
+	return fmt.Sprintf("it is unknown whether %s partitions are overdue", output.Grouped(partitions))
 }
 
 // InWords returns a duration in the largest unit of which it has two or more.

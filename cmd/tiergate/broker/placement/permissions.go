@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/cmd/tiergate/terminal"
 	"tiergate/codec"
+	"tiergate/internal/output"
 	"tiergate/upstream/lookup"
 )
 
@@ -56,7 +56,7 @@ func (c *Cluster) CheckPermissions(ctx context.Context, v *View, chosen func(top
 	}
 	var all []string
 	for _, operation := range slices.Sorted(maps.Keys(missing)) {
-		all = append(all, operation+" on "+terminal.Listed(slices.Sorted(slices.Values(missing[operation]))))
+		all = append(all, operation+" on "+output.Listed(slices.Sorted(slices.Values(missing[operation]))))
 	}
 	if len(all) > 0 {
 		return c.Lacks(strings.Join(all, "; "))

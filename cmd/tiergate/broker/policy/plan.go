@@ -9,8 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"tiergate/cmd/tiergate/terminal"
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 	"tiergate/upstream/lookup"
 )
 
@@ -45,8 +44,8 @@ func Plus(sum *int64, n int64) *int64 {
 }
 
 // PlanText returns a table of a plan that is sorted by topic, and the reasons.
-func PlanText(node int32, plan []Planned, size terminal.Size, sentence func(Reason) string) string {
-	table := terminal.Table{Lines: [][]string{{"TOPIC", "REPLICAS", "SKIP", "COPIED", "SKIPPED", "DROPPED"}}, Numbers: 1, Spare: []int{1, 2}}
+func PlanText(node int32, plan []Planned, size output.Size, sentence func(Reason) string) string {
+	table := output.Table{Lines: [][]string{{"TOPIC", "REPLICAS", "SKIP", "COPIED", "SKIPPED", "DROPPED"}}, Numbers: 1, Spare: []int{1, 2}}
 	var why strings.Builder
 	for rest := plan; len(rest) > 0; {
 		topic := rest[0].Topic
@@ -55,7 +54,7 @@ func PlanText(node int32, plan []Planned, size terminal.Size, sentence func(Reas
 			n = len(rest)
 		}
 		table.Lines = append(table.Lines, planLine(topic, rest[:n]))
-		var reasons terminal.Groups
+		var reasons output.Groups
 		for _, p := range rest[:n] {
 			if !p.Skips {
 				reasons.Add(sentence(p.Reason), lookup.Partition{Topic: topic, Index: p.Partition}.String())
@@ -88,7 +87,7 @@ func planLine(name string, plan []Planned) []string {
 			}
 			sum += *of(p)
 		}
-		return number.Bytes(sum)
+		return output.Bytes(sum)
 	}
 	return []string{
 		name, strconv.Itoa(len(plan)), strconv.Itoa(skips),

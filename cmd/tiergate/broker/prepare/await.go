@@ -12,8 +12,7 @@ import (
 	"time"
 
 	"tiergate/cmd/tiergate/broker/placement"
-	"tiergate/cmd/tiergate/terminal"
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 	"tiergate/internal/program"
 )
 
@@ -80,7 +79,7 @@ func (s *site) awaitBroker(ctx context.Context) error {
 			return s.explainWait(err)
 		}
 		s.display.progress("connecting", 0, 1, fmt.Sprintf(
-			"Node %d may have lost its logs. Waiting up to %s for another broker to respond.", s.broker.ID, number.Duration(limit)))
+			"Node %d may have lost its logs. Waiting up to %s for another broker to respond.", s.broker.ID, output.Duration(limit)))
 		if program.Sleep(ctx, 2*lookEvery) != nil {
 			return s.explainWait(err)
 		}
@@ -155,7 +154,7 @@ func (s *site) awaitFenced(ctx context.Context) error {
 		if isOver {
 			return fmt.Errorf("node %d is still in the broker list after %s, but no process has locked %s. "+
 				"If it runs, these are not its log directories. If it has just died, run this again, or raise --wait",
-				self, number.Duration(s.options.Wait), terminal.Listed(s.broker.LogDirs))
+				self, output.Duration(s.options.Wait), output.Listed(s.broker.LogDirs))
 		}
 
 		text := fmt.Sprintf("Waiting for the cluster to notice that node %d is down.", self)

@@ -10,9 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"tiergate/cmd/tiergate/next"
 	"tiergate/cmd/tiergate/shell"
-	"tiergate/cmd/tiergate/terminal"
+	"tiergate/internal/output"
 	"tiergate/internal/program"
 )
 
@@ -28,7 +27,7 @@ type display struct {
 	printed time.Time
 }
 
-func (d *display) size() terminal.Size { return terminal.SizeOf(d.out) }
+func (d *display) size() output.Size { return output.SizeOf(d.out) }
 
 func (d *display) printJSON(line any) { _ = json.NewEncoder(d.out).Encode(line) } // the run goes on without a reader
 
@@ -77,7 +76,7 @@ func (d *display) show(text string) {
 	}
 }
 
-const commandIndent = next.Indent
+const commandIndent = shell.Indent
 
 // command returns a command as an indented line of the output.
 func command(words ...string) string { return commandIndent + shell.Line(words...) + "\n" }

@@ -14,9 +14,8 @@ import (
 
 	"tiergate/cmd/tiergate/broker/logdir"
 	"tiergate/cmd/tiergate/broker/recovery"
-	"tiergate/cmd/tiergate/next"
-	"tiergate/cmd/tiergate/terminal"
-	"tiergate/internal/number"
+	"tiergate/cmd/tiergate/shell"
+	"tiergate/internal/output"
 	"tiergate/internal/program"
 )
 
@@ -158,11 +157,11 @@ func countRecords(n int64) string {
 	if n == 1 {
 		return "1 record"
 	}
-	return number.Grouped(n) + " records"
+	return output.Grouped(n) + " records"
 }
 
 // saveSteps say what to copy before the start. After a run with --protect, the broker starts without the operator.
-func (r *report) saveSteps() []next.Step {
+func (r *report) saveSteps() []shell.Step {
 	const (
 		begin = "If you need the dropped records, first copy "
 		place = " to a place outside the log directories. "
@@ -181,14 +180,14 @@ func (r *report) saveSteps() []next.Step {
 		}
 	}
 
-	var steps []next.Step
+	var steps []shell.Step
 	if len(files) > 0 {
 		text := begin + "these files" + place + names + end + ":"
-		steps = append(steps, next.Step{Do: next.Save, Nodes: []int32{r.result.Node}, Files: files, Text: text})
+		steps = append(steps, shell.Step{Do: shell.Save, Nodes: []int32{r.result.Node}, Files: files, Text: text})
 	}
 	for _, node := range slices.Sorted(maps.Keys(directories)) {
-		text := fmt.Sprintf("%sthe directories of %s on node %d%s.", begin, terminal.Listed(directories[node]), node, place+end)
-		steps = append(steps, next.Step{Do: next.Save, Nodes: []int32{node}, Text: text})
+		text := fmt.Sprintf("%sthe directories of %s on node %d%s.", begin, output.Listed(directories[node]), node, place+end)
+		steps = append(steps, shell.Step{Do: shell.Save, Nodes: []int32{node}, Text: text})
 	}
 	return steps
 }

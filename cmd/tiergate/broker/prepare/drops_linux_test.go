@@ -14,7 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/cmd/tiergate/next"
+	"tiergate/cmd/tiergate/shell"
 	"tiergate/upstream/lookup"
 )
 
@@ -178,8 +178,8 @@ func TestWhatAStartDrops(t *testing.T) {
 					}
 				}
 			}
-			saves := hasStep(res.Optional, next.Save)
-			if hasStep(res.Next, next.Save) {
+			saves := hasStep(res.Optional, shell.Save)
+			if hasStep(res.Next, shell.Save) {
 				t.Errorf("a script for 1.3.0 does not know all of the steps %s", verbsOf(res.Next))
 			}
 			if code != c.code || got != c.want || saves != (strings.HasPrefix(c.want, "node") && !c.savesNothing) {

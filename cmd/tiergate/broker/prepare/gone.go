@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"tiergate/cmd/tiergate/broker/recovery"
-	"tiergate/cmd/tiergate/next"
+	"tiergate/cmd/tiergate/shell"
 )
 
 // This file has the steps for a last leader that may never return. --checked does not tell such a broker from one that
@@ -22,7 +22,7 @@ func onlyIfGone(nodes []int32) string {
 }
 
 // leaderFirstSteps are for a broker that waits for the last leaders.
-func (r *report) leaderFirstSteps() []next.Step {
+func (r *report) leaderFirstSteps() []shell.Step {
 	nodes := nodesOf(r.holding(leaderStopped))
 	if len(nodes) == 0 {
 		return nil
@@ -31,17 +31,17 @@ func (r *report) leaderFirstSteps() []next.Step {
 	if r.options.inPod() {
 		text = fmt.Sprintf("Let the pod of %s start first. If it is held back, do what it says.", nodeNames(nodes))
 	}
-	return []next.Step{
-		{Do: next.Prepare, Nodes: nodes, Flags: []string{"--restore"}, Text: text},
+	return []shell.Step{
+		{Do: shell.Prepare, Nodes: nodes, Flags: []string{"--restore"}, Text: text},
 		{
-			Do: next.Fallback, Nodes: nodes, Flags: []string{"--elect"},
+			Do: shell.Fallback, Nodes: nodes, Flags: []string{"--elect"},
 			Text: onlyIfGone(nodes) + "Add --elect. The next run then restores the logs, and prints the election of this broker.",
 		},
 	}
 }
 
 // takeOverSteps elect the restored replicas. From then on, a last leader that returns can only follow.
-func (r *report) takeOverSteps() []next.Step {
+func (r *report) takeOverSteps() []shell.Step {
 	orphaned := r.where(func(j *judgment) bool { return j.Action == recovery.Restore && len(j.facts.StoppedLeaders()) > 0 })
 	if !r.options.Elect || len(orphaned) == 0 {
 		return nil
@@ -51,16 +51,16 @@ func (r *report) takeOverSteps() []next.Step {
 		gone = append(gone, j.facts.StoppedLeaders()...)
 		lacking = append(lacking, j.facts.Lacking()...)
 	}
-	gone = next.SortedNodes(gone)
+	gone = shell.SortedNodes(gone)
 	text := onlyIfGone(gone)
 	if len(lacking) > 0 {
 		text += fmt.Sprintf("FIRST STOP %s, or the election can take a replica that lacks records. ", strings.ToUpper(nodeNames(lacking)))
 	}
 	text += fmt.Sprintf("As soon as this broker runs, elect the restored replicas. Until then, a start of %s can destroy them:", nodeNames(gone))
 
-	var steps []next.Step
+	var steps []shell.Step
 	for some := range slices.Chunk(orphaned, electionsPerCommand) {
-		steps = append(steps, next.Step{Do: next.Fallback, Nodes: gone, Text: text, Command: r.electionCommand(some)})
+		steps = append(steps, shell.Step{Do: shell.Fallback, Nodes: gone, Text: text, Command: r.electionCommand(some)})
 	}
 	return steps
 }

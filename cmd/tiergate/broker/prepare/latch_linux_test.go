@@ -18,7 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/cmd/tiergate/broker/logdir"
-	"tiergate/test/kit"
+	"tiergate/test/kit/stand"
 	"tiergate/upstream/lookup"
 )
 
@@ -31,14 +31,14 @@ func (s *scene) hasLongerLog() {
 
 func (s *scene) isLatched() {
 	dirs, err := logdir.Open(s.dirs, logdir.Write)
-	kit.Must(s.tb, err)
+	stand.Must(s.tb, err)
 	defer dirs.Close()
-	kit.Must(s.tb, dirs.Latch())
+	stand.Must(s.tb, dirs.Latch())
 }
 
 func (s *scene) latches() int {
 	dirs, err := logdir.Open(s.dirs, logdir.Read)
-	kit.Must(s.tb, err)
+	stand.Must(s.tb, err)
 	defer dirs.Close()
 	dirs.MetadataDir = s.dirs[0]
 	latchDirs, latchFiles := dirs.Latches()
@@ -49,7 +49,7 @@ func (s *scene) latches() int {
 func (s *scene) files() map[string]string {
 	files := map[string]string{}
 	for _, dir := range s.dirs {
-		kit.Must(s.tb, filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+		stand.Must(s.tb, filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
 			if err == nil && entry.Name() != ".lock" {
 				content, _ := os.ReadFile(path) // A directory has none.
 				files[path] = string(content)
@@ -62,16 +62,16 @@ func (s *scene) files() map[string]string {
 
 func (s *scene) lastResult() (res result) {
 	lines := strings.Split(strings.TrimSpace(s.stdout.String()), "\n")
-	kit.Must(s.tb, json.Unmarshal([]byte(lines[len(lines)-1]), &res))
+	stand.Must(s.tb, json.Unmarshal([]byte(lines[len(lines)-1]), &res))
 	return res
 }
 
 func TestAHeldRestoreChangesNothingButTheLatch(t *testing.T) {
 	s, metadata, _ := lostScene(t)
 	s.dirs = append(s.dirs, filepath.Join(t.TempDir(), "it's a disk"))
-	kit.Must(t, os.Mkdir(s.dirs[1], 0o755))
+	stand.Must(t, os.Mkdir(s.dirs[1], 0o755))
 	s.hasShortLog()
-	kit.Must(t, os.Mkdir(s.dirs[0]+"/__cluster_metadata-0", 0o755))
+	stand.Must(t, os.Mkdir(s.dirs[0]+"/__cluster_metadata-0", 0o755))
 	metadata.replicas = []int32{1, 2}
 	metadata.isr = metadata.replicas
 	payments := usualLog()
@@ -130,7 +130,7 @@ func TestTheUndoLeavesTheLatchOfAnotherNode(t *testing.T) {
 func TestAMetadataLogThatCannotBeLatched(t *testing.T) {
 	s, _, _ := lostScene(t)
 	elsewhere := t.TempDir()
-	kit.Must(t, os.Symlink(elsewhere, s.dirs[0]+"/__cluster_metadata-0"))
+	stand.Must(t, os.Symlink(elsewhere, s.dirs[0]+"/__cluster_metadata-0"))
 	s.write(s.dirs[0]+"/.kafka_cleanshutdown", nil)
 	checked := s.Checked
 	s.Checked = nil
@@ -265,14 +265,14 @@ func TestAHeldRestoreClaimsNoCopy(t *testing.T) {
 // testdata/disk-1.4.0 is what that release has prepared. Git keeps no empty directory, so the test adds its latch.
 func TestDiskOfTheLastRelease(t *testing.T) {
 	s := newScene(t)
-	kit.Must(t, os.CopyFS(s.dirs[0], os.DirFS("testdata/disk-1.4.0")))
+	stand.Must(t, os.CopyFS(s.dirs[0], os.DirFS("testdata/disk-1.4.0")))
 	before := s.files()
 	s.expect(t.Context(), 0, `"prepared":[]`, atX)
 	if !maps.Equal(s.files(), before) {
 		t.Errorf("the disk has changed from %q to %q", before, s.files())
 	}
 
-	kit.Must(t, os.Mkdir(s.dirs[0]+"/TIERGATE_RESTORE_IS_NOT_FINISHED__run_tiergate_prepare_again", 0o755))
+	stand.Must(t, os.Mkdir(s.dirs[0]+"/TIERGATE_RESTORE_IS_NOT_FINISHED__run_tiergate_prepare_again", 0o755))
 	if got := s.latches(); got != 1 {
 		t.Errorf("found %d latches, want 1", got)
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/cmd/tiergate/broker/placement"
-	"tiergate/cmd/tiergate/next"
+	"tiergate/cmd/tiergate/shell"
 	"tiergate/codec"
 	"tiergate/upstream/lookup"
 )
@@ -83,7 +83,7 @@ func (m *metadata) unlistedLeaders() []int32 {
 			leaders = append(leaders, p.leader)
 		}
 	}
-	return slices.DeleteFunc(next.SortedNodes(leaders), m.lists)
+	return slices.DeleteFunc(shell.SortedNodes(leaders), m.lists)
 }
 
 // fence does what a controller will do when it notices that these brokers are down. If none of an ISR is left, any of

@@ -12,8 +12,8 @@ import (
 	"tiergate/cmd/tiergate/broker/brokerfile"
 	"tiergate/cmd/tiergate/broker/logdir"
 	"tiergate/cmd/tiergate/broker/placement"
-	"tiergate/cmd/tiergate/terminal"
 	"tiergate/internal/input/parse"
+	"tiergate/internal/output"
 	"tiergate/internal/program"
 )
 
@@ -73,7 +73,7 @@ func (s *site) openLogDirs() error {
 	if !dirs.Running && len(o.Plan) > 0 {
 		return fmt.Errorf("no broker runs on %s, and a broker that starts drops the directories of partitions "+
 			"that are not its replicas yet. Start it first",
-			terminal.Listed(s.broker.LogDirs))
+			output.Listed(s.broker.LogDirs))
 	}
 	if !dirs.Running && len(o.BootstrapServers) == 0 {
 		return fmt.Errorf("node %d is stopped: name the listener %s of another broker with -b HOST:PORT", s.broker.ID, s.broker.Listener)

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"tiergate/cmd/tiergate/broker/placement"
-	"tiergate/cmd/tiergate/next"
 	"tiergate/cmd/tiergate/shell"
 )
 
@@ -61,7 +60,7 @@ func (r *report) regainsQuorum() bool { return r.outage.noLeader && r.needsQuoru
 
 // withQuorum surrounds steps with those that bring the quorum back for them. The urgent ones must take effect before the
 // stopped brokers are fenced.
-func (r *report) withQuorum(urgent, later []next.Step) []next.Step {
+func (r *report) withQuorum(urgent, later []shell.Step) []shell.Step {
 	const lead = "No leader of the controllers has responded, and this hold cannot end without one. "
 	o := r.outage
 	steps := slices.Concat(urgent, later)
@@ -69,16 +68,16 @@ func (r *report) withQuorum(urgent, later []next.Step) []next.Step {
 	case !r.regainsQuorum():
 		return steps
 	case r.options.inPod() && o.isController:
-		return slices.Concat([]next.Step{{Do: next.Fix, Text: lead + "Let another controller's pod start, first one that has its volume. " +
+		return slices.Concat([]shell.Step{{Do: shell.Fix, Text: lead + "Let another controller's pod start, first one that has its volume. " +
 			"If all are held back, use the last command for only one pod, if possible one that has its volume."}}, steps)
 	case r.options.inPod():
-		return slices.Concat([]next.Step{{Do: next.Fix, Text: lead + "Let the controllers' pods start."}}, steps)
+		return slices.Concat([]shell.Step{{Do: shell.Fix, Text: lead + "Let the controllers' pods start."}}, steps)
 	case !o.mayVote, !o.hasMetadataLog && !r.connected:
-		return slices.Concat([]next.Step{{Do: next.Fix, Text: lead + "Start the stopped controllers that still have their disks. " +
+		return slices.Concat([]shell.Step{{Do: shell.Fix, Text: lead + "Start the stopped controllers that still have their disks. " +
 			"If one of them is a broker too, run tiergate prepare there, and do what it prints. If none has its disk, see docs/quorum.md."}}, steps)
 	}
 
-	var before []next.Step
+	var before []shell.Step
 	controller := r.controllerStep(lead)
 	if !o.hasMetadataLog {
 		before = append(before, r.intactFirstStep(lead))
@@ -91,11 +90,11 @@ func (r *report) withQuorum(urgent, later []next.Step) []next.Step {
 	before = append(before, controller)
 	before = append(before, urgent...)
 	if r.connected {
-		before = append(before, next.Step{Do: next.Wait, Text: "When the controller has started, wait a minute, so that the stopped brokers are fenced."})
+		before = append(before, shell.Step{Do: shell.Wait, Text: "When the controller has started, wait a minute, so that the stopped brokers are fenced."})
 	}
 	self := []int32{r.result.Node}
 	stop := fmt.Sprintf("Stop the controller on %s again, and give the other controllers 15 seconds to notice.", nodeNames(self))
-	return slices.Concat(before, later, []next.Step{{Do: next.Stop, Nodes: self, Text: stop}})
+	return slices.Concat(before, later, []shell.Step{{Do: shell.Stop, Nodes: self, Text: stop}})
 }
 
 // yieldsToVoter reports whether the node has a new disk, and another voter is to bring the quorum back.
@@ -105,18 +104,18 @@ func (r *report) yieldsToVoter() bool {
 }
 
 // yieldSteps take the place of a start. A run cannot see the other disk, so it cannot tell whether that node can start.
-func (r *report) yieldSteps() []next.Step {
+func (r *report) yieldSteps() []shell.Step {
 	other := r.outage.nextVoter
 	text := fmt.Sprintf("LEAVE THIS NODE STOPPED FOR NOW, because two voters with new disks can elect each other, and lose all metadata. "+
 		"Run this command on node %d, and do what it prints. Only if node %[1]d cannot start, keep it stopped, and start this node instead.", other)
-	return []next.Step{
-		{Do: next.Prepare, Nodes: []int32{other}, Text: text},
-		{Do: next.Again, Text: fmt.Sprintf("When node %d runs, run this command again.", other)},
+	return []shell.Step{
+		{Do: shell.Prepare, Nodes: []int32{other}, Text: text},
+		{Do: shell.Again, Text: fmt.Sprintf("When node %d runs, run this command again.", other)},
 	}
 }
 
 // intactFirstStep prefers an intact controller: a running one may lack the latest changes, and a new disk would vote for it.
-func (r *report) intactFirstStep(lead string) next.Step {
+func (r *report) intactFirstStep(lead string) shell.Step {
 	text := lead + "IF A STOPPED CONTROLLER STILL HAS ITS DISK, run tiergate prepare there, and follow its steps instead. " +
 		"This node's disk is new, so with its vote the quorum can forget its latest changes. Never start two controllers with new disks."
 	if r.yieldsToVoter() {
@@ -125,10 +124,10 @@ func (r *report) intactFirstStep(lead string) next.Step {
 	if r.outage.isDynamic {
 		text += " This node can vote only if its format has kept the voter's directory id: see docs/quorum.md."
 	}
-	return next.Step{Do: next.Fix, Text: text}
+	return shell.Step{Do: shell.Fix, Text: text}
 }
 
-func (r *report) controllerStep(lead string) next.Step {
+func (r *report) controllerStep(lead string) shell.Step {
 	text := lead + fmt.Sprintf("Start node %d AS A CONTROLLER ONLY, which touches no partition. "+
 		"If the quorum needs yet another node, tiergate prepare prints the same step there. ", r.result.Node)
 	var commands []string
@@ -145,7 +144,7 @@ func (r *report) controllerStep(lead string) next.Step {
 		text += "Run this in another terminal, with the broker's user, variables and overrides, and leave it running:"
 		commands = append(commands, r.outage.command)
 	}
-	return next.Step{Do: next.Controller, Nodes: []int32{r.result.Node}, Text: text, Command: r.guarded(commands)}
+	return shell.Step{Do: shell.Controller, Nodes: []int32{r.result.Node}, Text: text, Command: r.guarded(commands)}
 }
 
 // guarded returns one line that ends at the first failure, and does nothing on another node.
@@ -157,16 +156,16 @@ func (r *report) guarded(commands []string) string {
 }
 
 // stepsWithoutBroker are for a hold that the run could not check again.
-func (r *report) stepsWithoutBroker() []next.Step {
+func (r *report) stepsWithoutBroker() []shell.Step {
 	text := "No broker has responded, and only a run that reaches one can check this disk. If a broker runs, correct -b or the login. " +
 		"Otherwise start a broker whose disk was neither wiped nor rolled back. " +
 		"If every such broker is held back, take the one that has reported the most records beyond remote storage, " +
 		"and end its hold with the last command of its output."
 	if r.options.inPod() {
 		text = "If no broker runs, let a pod start that has its volume. If all of those are held back, use the last command for one of them."
-		return []next.Step{{Do: next.Fix, Text: text}}
+		return []shell.Step{{Do: shell.Fix, Text: text}}
 	}
-	return slices.Concat(r.withQuorum(nil, []next.Step{{Do: next.Fix, Text: text}}), r.againSteps())
+	return slices.Concat(r.withQuorum(nil, []shell.Step{{Do: shell.Fix, Text: text}}), r.againSteps())
 }
 
 // areLastBrokers reports whether no broker would respond to tiergate after a stop of these nodes.

@@ -14,9 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/cmd/tiergate/broker/logdir"
-	"tiergate/cmd/tiergate/next"
+	"tiergate/cmd/tiergate/shell"
 	"tiergate/codec"
-	"tiergate/test/kit"
+	"tiergate/test/kit/stand"
 )
 
 // isVoter makes the node a controller that has its metadata log, and that the quorum lacks.
@@ -30,11 +30,11 @@ func (s *scene) isVoter() {
 func (s *scene) isLatchedVoter() {
 	s.isVoter()
 	dirs, err := logdir.Open(s.dirs, logdir.Write)
-	kit.Must(s.tb, err)
+	stand.Must(s.tb, err)
 	defer dirs.Close()
 	dirs.MetadataDir = s.dirs[0]
-	kit.Must(s.tb, dirs.LatchMetadata())
-	kit.Must(s.tb, dirs.Latch())
+	stand.Must(s.tb, dirs.LatchMetadata())
+	stand.Must(s.tb, dirs.Latch())
 }
 
 // hasShortLastBroker lets Kafka elect node 1, which has too little, and is the only broker that runs.
@@ -105,8 +105,8 @@ var holds = map[reason]struct {
 	}, true},
 }
 
-func hasStep(steps []next.Step, do next.Verb) bool {
-	return slices.ContainsFunc(steps, func(s next.Step) bool { return s.Do == do })
+func hasStep(steps []shell.Step, do shell.Verb) bool {
+	return slices.ContainsFunc(steps, func(s shell.Step) bool { return s.Do == do })
 }
 
 func TestNoHoldWaitsForWhatItPrevents(t *testing.T) {
@@ -122,14 +122,14 @@ func TestNoHoldWaitsForWhatItPrevents(t *testing.T) {
 			if !res.HeldBack || res.Recovery[0].Reason != why {
 				t.Fatalf("the scene has another hold:\n%s", out)
 			}
-			if hasStep(res.Next, next.Controller) != c.needsQuorum {
+			if hasStep(res.Next, shell.Controller) != c.needsQuorum {
 				t.Errorf("want a start as a controller only: %t\n%s", c.needsQuorum, out)
 			}
 			if len(res.Next) == 1 && len(res.Next[0].Flags) == 0 {
 				t.Errorf("the only step is to run the command again:\n%s", out)
 			}
 			for _, step := range res.Next {
-				if step.Do == next.Stop && slices.Contains(step.Nodes, 1) {
+				if step.Do == shell.Stop && slices.Contains(step.Nodes, 1) {
 					t.Errorf("a step stops the last broker:\n%s", out)
 				}
 			}
@@ -139,7 +139,7 @@ func TestNoHoldWaitsForWhatItPrevents(t *testing.T) {
 
 			s.isUnreachable()
 			_, out = s.run(t.Context())
-			if res = s.lastResult(); !hasStep(res.Next, next.Controller) || res.Undo == nil {
+			if res = s.lastResult(); !hasStep(res.Next, shell.Controller) || res.Undo == nil {
 				t.Errorf("without a broker, the steps do not lead to a quorum:\n%s", out)
 			}
 			s.AcceptLoss = []string{"*"}
@@ -157,7 +157,7 @@ func TestEachChoiceEndsItsHold(t *testing.T) {
 		"a log on two disks": func(s *scene) {
 			s.hasShortLog()
 			s.dirs = append(s.dirs, s.tb.TempDir())
-			kit.Must(s.tb, os.CopyFS(s.dirs[1], os.DirFS(s.dirs[0])))
+			stand.Must(s.tb, os.CopyFS(s.dirs[1], os.DirFS(s.dirs[0])))
 		},
 		"a follower and its future": func(s *scene) { s.followsLeader(); s.hasOnlyAFutureLog() },
 	}
@@ -173,7 +173,7 @@ func TestEachChoiceEndsItsHold(t *testing.T) {
 				change(s)
 				logs, _ := filepath.Glob(s.dirs[0] + "/orders-0*/*.log")
 				_, out := s.run(t.Context())
-				isOffered := slices.ContainsFunc(s.lastResult().Next, func(s next.Step) bool { return slices.Contains(s.Flags, flag) })
+				isOffered := slices.ContainsFunc(s.lastResult().Next, func(s shell.Step) bool { return slices.Contains(s.Flags, flag) })
 				switch discards := strings.HasPrefix(flag, "--discard"); {
 				case discards && len(logs) == 0:
 					return
@@ -283,7 +283,7 @@ func TestAVoterElectsWithoutAStop(t *testing.T) {
 	s.hasController(clusterExists, combined)
 	s.hasShortReplicaInFront()
 	s.expect(t.Context(), 2, `"flags":["--elect"]`, "")
-	if steps := s.lastResult().Next; hasStep(steps, next.Stop) {
+	if steps := s.lastResult().Next; hasStep(steps, shell.Stop) {
 		t.Errorf("a step may end the quorum: %+v", steps)
 	}
 
@@ -304,7 +304,7 @@ func TestAFormattedVoterOfADynamicQuorumStartsAsAController(t *testing.T) {
 	s.expect(t.Context(), 2, "--override process.roles=controller --override listeners=C://127.0.0.1:3\n", "")
 }
 
-func verbsOf(steps []next.Step) string {
+func verbsOf(steps []shell.Step) string {
 	var verbs []string
 	for _, s := range steps {
 		verbs = append(verbs, string(s.Do))

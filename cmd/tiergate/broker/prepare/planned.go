@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"tiergate/cmd/tiergate/broker/logdir"
-	"tiergate/cmd/tiergate/terminal"
+	"tiergate/internal/output"
 	"tiergate/internal/program"
 	"tiergate/upstream/lookup"
 	"tiergate/upstream/survey"
@@ -117,7 +117,7 @@ func (r *run) readMoves(plan []move) ([]*partition, map[lookup.Partition]*logdir
 			at := slices.IndexFunc(r.dirs.Dirs, func(d *logdir.Dir) bool { return hasPath(d, m.LogDirs[i]) })
 			if at < 0 {
 				return nil, nil, fmt.Errorf("--plan: invalid log directory %q for %q: want any, or one of %s",
-					m.LogDirs[i], m.id(), terminal.Listed(r.broker.LogDirs))
+					m.LogDirs[i], m.id(), output.Listed(r.broker.LogDirs))
 			}
 			dirs[m.id()] = r.dirs.Dirs[at]
 		}

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"tiergate/cmd/tiergate/next"
+	"tiergate/cmd/tiergate/shell"
 	"tiergate/internal/program"
 )
 
@@ -47,7 +47,7 @@ func splitFlag(flag string) (name, variable, value string) {
 }
 
 // renewed returns a step whose flags have values that count in the present hold.
-func (p pod) renewed(s next.Step) next.Step {
+func (p pod) renewed(s shell.Step) shell.Step {
 	s.Flags = slices.Clone(s.Flags)
 	for i, flag := range s.Flags {
 		if name, variable, value := splitFlag(flag); slices.Contains(p.stale, variable+"="+value) {

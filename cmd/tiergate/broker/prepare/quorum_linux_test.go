@@ -16,9 +16,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/cmd/tiergate/next"
+	"tiergate/cmd/tiergate/shell"
 	"tiergate/codec"
-	"tiergate/test/kit"
+	"tiergate/test/kit/stand"
 )
 
 // oldID is the directory id with which the simulated quorum knows the node.
@@ -250,9 +250,9 @@ func TestVotersChangeOnlyWhereTheDiskHasANewID(t *testing.T) {
 	s.JSON = true
 	s.run(t.Context())
 	tools := t.TempDir()
-	kit.Must(t, os.WriteFile(filepath.Join(tools, quorumTool), []byte("#!/bin/sh\necho called\n"), 0o755))
+	stand.Must(t, os.WriteFile(filepath.Join(tools, quorumTool), []byte("#!/bin/sh\necho called\n"), 0o755))
 	t.Setenv("PATH", tools+":"+os.Getenv("PATH"))
-	steps := slices.DeleteFunc(s.lastResult().Next, func(s next.Step) bool { return !strings.Contains(s.Command, "-controller ") })
+	steps := slices.DeleteFunc(s.lastResult().Next, func(s shell.Step) bool { return !strings.Contains(s.Command, "-controller ") })
 	if len(steps) != 2 {
 		t.Fatalf("got the steps %+v, want the removal and the addition", steps)
 	}
@@ -267,7 +267,7 @@ func TestVotersChangeOnlyWhereTheDiskHasANewID(t *testing.T) {
 		"a damaged file": {"node.id=3\n", false, false},
 		"no file":        {"", false, false},
 	} {
-		kit.Must(t, os.RemoveAll(metaFile(s.dirs[0])))
+		stand.Must(t, os.RemoveAll(metaFile(s.dirs[0])))
 		if c.meta != "" {
 			s.write(metaFile(s.dirs[0]), []byte(c.meta))
 		}

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"tiergate/cmd/tiergate/next"
 	"tiergate/cmd/tiergate/shell"
 	"tiergate/internal/program"
 )
@@ -45,27 +44,27 @@ func (r *report) membershipText() string {
 }
 
 // withQuorumSteps adds to the steps of a start what is still open before it, and what makes the node a voter after it.
-func (r *report) withQuorumSteps(steps []next.Step) []next.Step {
+func (r *report) withQuorumSteps(steps []shell.Step) []shell.Step {
 	if r.result.HeldBack || len(steps) == 0 {
 		return steps
 	}
 	// A pod starts by itself, so it has no such step.
-	started := slices.IndexFunc(steps, func(s next.Step) bool { return s.Do == next.Start }) + 1
+	started := slices.IndexFunc(steps, func(s shell.Step) bool { return s.Do == shell.Start }) + 1
 	if started == 0 && !r.options.inPod() {
 		return steps
 	}
 	return slices.Concat(r.openSteps(), steps[:started], r.joinSteps(), steps[started:])
 }
 
-func (r *report) openSteps() []next.Step {
+func (r *report) openSteps() []shell.Step {
 	m := r.membership
-	var steps []next.Step
+	var steps []shell.Step
 	if m.refusal != nil {
-		steps = append(steps, next.Step{Do: next.Fix, Text: "The controllers have refused tiergate, so nothing was checked there. " +
+		steps = append(steps, shell.Step{Do: shell.Fix, Text: "The controllers have refused tiergate, so nothing was checked there. " +
 			"If they refuse the broker too, it cannot start. Fix the login or the ACL that is named above."})
 	}
 	if m.unknown {
-		steps = append(steps, next.Step{Do: next.Fix, Text: fmt.Sprintf("No leader of the quorum has responded, so the voters are not checked. "+
+		steps = append(steps, shell.Step{Do: shell.Fix, Text: fmt.Sprintf("No leader of the quorum has responded, so the voters are not checked. "+
 			`If its disk gets a new directory id, node %d does not vote: see "A dynamic quorum" in docs/prepare.md.`, r.result.Node)})
 	}
 	if len(m.servers) == 0 {
@@ -74,27 +73,27 @@ func (r *report) openSteps() []next.Step {
 
 	setting := "controller.quorum.bootstrap.servers=" + strings.Join(m.servers, ",")
 	if m.settingsFile == "" {
-		return append(steps, next.Step{Do: next.Fix, Text: "Give the broker the setting " + program.Printable(setting) + "."})
+		return append(steps, shell.Step{Do: shell.Fix, Text: "Give the broker the setting " + program.Printable(setting) + "."})
 	}
-	return append(steps, next.Step{
-		Do: next.Run, Text: "Name the other voters in the broker's settings, here and wherever that file comes from:",
+	return append(steps, shell.Step{
+		Do: shell.Run, Text: "Name the other voters in the broker's settings, here and wherever that file comes from:",
 		Command: shell.Line("printf", `\n%s\n`, setting) + " >> " + shell.Line(m.settingsFile),
 	})
 }
 
-func (r *report) joinSteps() []next.Step {
+func (r *report) joinSteps() []shell.Step {
 	j := r.membership.join
 	if j == nil {
 		return nil
 	}
 	node := r.result.Node
-	check := next.Step{
-		Do: next.After, Command: r.kafka.Command(quorumTool, "describe", "--status"),
+	check := shell.Step{
+		Do: shell.After, Command: r.kafka.Command(quorumTool, "describe", "--status"),
 		Text: fmt.Sprintf("REPLACE NO OTHER DISK until CurrentVoters has node %d, and CurrentObservers does not:", node),
 	}
 	if j.isAutomatic {
 		check.Text = fmt.Sprintf("Node %d makes itself a voter. %s", node, check.Text)
-		return []next.Step{check}
+		return []shell.Step{check}
 	}
 
 	place := "on this machine"
@@ -108,14 +107,14 @@ func (r *report) joinSteps() []next.Step {
 	}
 	if j.oldID == "" {
 		text := fmt.Sprintf("If node %d is to vote, add it to the quorum when the broker runs. %sRun this %s:", node, login, place)
-		return []next.Step{{Do: next.After, Text: text, Command: onNode(node, j.dir) + " && " + j.addCommand(node)}, check}
+		return []shell.Step{{Do: shell.After, Text: text, Command: onNode(node, j.dir) + " && " + j.addCommand(node)}, check}
 	}
 	text := fmt.Sprintf("When the broker runs, make node %d a voter again. %sRun both commands %s, and repeat one that times out. "+
 		"VoterNotFoundException and DuplicateVoterException mean that a command has worked already:",
 		node, login, place)
-	return []next.Step{
-		{Do: next.After, Text: text, Command: j.unlessVoting(node, j.removeCommand(node))},
-		{Do: next.After, Text: text, Command: j.unlessVoting(node, j.addCommand(node))},
+	return []shell.Step{
+		{Do: shell.After, Text: text, Command: j.unlessVoting(node, j.removeCommand(node))},
+		{Do: shell.After, Text: text, Command: j.unlessVoting(node, j.addCommand(node))},
 		check,
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 	"tiergate/cmd/tiergate/broker/recovery"
 	"tiergate/codec"
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 	"tiergate/upstream/lookup"
 )
 
@@ -78,7 +78,7 @@ func (r *run) findGroupsAhead(ctx context.Context) {
 			return
 		}
 		r.display.progress("groups", 0, 1,
-			fmt.Sprintf("Waiting up to %s for the group coordinators to load their offsets.", number.Duration(r.options.Wait)))
+			fmt.Sprintf("Waiting up to %s for the group coordinators to load their offsets.", output.Duration(r.options.Wait)))
 		if r.lookAfter(ctx, lookEvery) != nil {
 			return
 		}
@@ -115,7 +115,7 @@ func (r *run) judgePatiently(ctx context.Context, isOpen func(*partition) bool) 
 		}
 
 		r.display.progress("holding", 0, 1,
-			fmt.Sprintf("Node %d cannot start yet. Waiting up to %s for other brokers.", r.broker.ID, number.Duration(r.options.Wait)))
+			fmt.Sprintf("Node %d cannot start yet. Waiting up to %s for other brokers.", r.broker.ID, output.Duration(r.options.Wait)))
 		if err := r.lookAfter(ctx, 4*lookEvery); err != nil {
 			return last, err
 		}

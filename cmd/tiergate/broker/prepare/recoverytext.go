@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"tiergate/cmd/tiergate/broker/recovery"
-	"tiergate/cmd/tiergate/next"
-	"tiergate/cmd/tiergate/terminal"
+	"tiergate/cmd/tiergate/shell"
+	"tiergate/internal/output"
 	"tiergate/internal/program"
 )
 
@@ -175,12 +175,12 @@ func (all judgments) listed() string {
 	for _, j := range all {
 		names = append(names, j.String())
 	}
-	return terminal.Listed(names)
+	return output.Listed(names)
 }
 
 // explain groups partitions by their explanation. Of the errors behind one explanation, it shows the first.
-func explain(all []*judgment) terminal.Groups {
-	var groups terminal.Groups
+func explain(all []*judgment) output.Groups {
+	var groups output.Groups
 	sentences := map[reason]string{}
 	for _, j := range all {
 		why := j.reason()
@@ -230,7 +230,7 @@ func (res *result) undeletedText() string {
 		return ""
 	}
 	return fmt.Sprintf("RECORDS BELOW THE OLD LOG START COME BACK, because remote storage still has whole segments there: %s. "+
-		"If those records were deleted on purpose, delete them again with kafka-delete-records.sh.\n", terminal.Listed(starts))
+		"If those records were deleted on purpose, delete them again with kafka-delete-records.sh.\n", output.Listed(starts))
 }
 
 // localLogsText compares the logs that stay as they are with remote storage, where the operator needs that.
@@ -288,22 +288,22 @@ func (r *report) changesText() string {
 		fmt.Fprintf(&out, "Elected the longest running replica of %s.\n", program.Count(n, "partition"))
 	}
 	if len(notNeeded) > 0 {
-		fmt.Fprintf(&out, "Another replica has more than remote storage, so Kafka will copy these partitions from it: %s.\n", terminal.Listed(notNeeded))
+		fmt.Fprintf(&out, "Another replica has more than remote storage, so Kafka will copy these partitions from it: %s.\n", output.Listed(notNeeded))
 	}
 	if len(contradicted) > 0 {
 		fmt.Fprintf(&out, "The leader lacks the end of these logs, %s: %s. "+
 			"If the leader has lost records that are in remote storage, stop it and restore it: see docs/early-start.md.\n",
-			r.result.setAsideText(), terminal.Listed(contradicted))
+			r.result.setAsideText(), output.Listed(contradicted))
 	}
 	if len(keptIn) > 0 {
 		fmt.Fprintf(&out, "The old directories are kept in %s. Delete them when you have checked the partitions.\n",
-			terminal.Listed(slices.Compact(slices.Sorted(slices.Values(keptIn)))))
+			output.Listed(slices.Compact(slices.Sorted(slices.Values(keptIn)))))
 	}
 	if left := r.where((*judgment).staysDespiteDiscard); len(left) > 0 {
 		fmt.Fprintf(&out, "NOT MOVED ASIDE in spite of --discard-local, since no leader or remote log can take their place: %s.\n", left.listed())
 	}
 	if len(accepted) > 0 {
-		fmt.Fprintf(&out, "Left to Kafka because of --accept-loss: %s.\n", terminal.Listed(accepted))
+		fmt.Fprintf(&out, "Left to Kafka because of --accept-loss: %s.\n", output.Listed(accepted))
 	}
 	out.WriteString(r.unlatchedText())
 	if err := r.result.groupsErr; err != nil {
@@ -313,14 +313,14 @@ func (r *report) changesText() string {
 }
 
 func (r *report) stepsText() string {
-	below := func(s next.Step) string {
-		if s.Do == next.Choose || r.options.inPod() && (s.Do == next.Again || s.Do == next.Fallback) {
+	below := func(s shell.Step) string {
+		if s.Do == shell.Choose || r.options.inPod() && (s.Do == shell.Again || s.Do == shell.Fallback) {
 			return r.flagsText(s.Flags)
 		}
 		return filesText(s.Files)
 	}
-	text := next.Printer{Below: below}.Text(withFewFallbacks(r.result.steps)) // The display wraps the whole result.
-	hasCommands := slices.ContainsFunc(r.result.steps, func(s next.Step) bool { return s.Command != "" })
+	text := shell.Printer{Below: below}.Text(withFewFallbacks(r.result.steps)) // The display wraps the whole result.
+	hasCommands := slices.ContainsFunc(r.result.steps, func(s shell.Step) bool { return s.Command != "" })
 	if hasCommands && r.kafka.CommandConfig != r.options.CommandConfig {
 		text += "client.properties stands for a file with your TLS and SASL settings for that listener.\n"
 	}
@@ -341,7 +341,7 @@ func (r *report) flagsText(flags []string) (text string) {
 // tableText returns a table whose first line has the headings.
 func tableText(lines [][]string) string {
 	shown := min(len(lines), maxRows+1)
-	text, _ := terminal.Size{}.Fit(terminal.Table{Lines: lines[:shown], Numbers: 1})
+	text, _ := output.Size{}.Fit(output.Table{Lines: lines[:shown], Numbers: 1})
 	if shown < len(lines) {
 		text += fmt.Sprintf("... and %d more; --json has all\n", len(lines)-shown)
 	}

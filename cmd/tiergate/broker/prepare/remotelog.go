@@ -14,7 +14,7 @@ import (
 	"tiergate/cmd/tiergate/broker/placement"
 	"tiergate/cmd/tiergate/broker/recovery"
 	"tiergate/codec"
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 	"tiergate/upstream/lookup"
 	"tiergate/upstream/remotemetadata"
 )
@@ -142,6 +142,6 @@ func (m *metadataReader) otherBroker(node int32) kmsg.Requestor {
 
 func (m *metadataReader) showProgress(read, total int) {
 	m.display.slowProgress("reading", read, total, func() string {
-		return fmt.Sprintf("%s of %s records of %s are read.", number.Grouped(read), number.Grouped(total), codec.RemoteLogMetadata)
+		return fmt.Sprintf("%s of %s records of %s are read.", output.Grouped(read), output.Grouped(total), codec.RemoteLogMetadata)
 	})
 }

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"tiergate/cmd/tiergate/shell"
-	"tiergate/cmd/tiergate/terminal"
+	"tiergate/internal/output"
 )
 
 // placeholderLogin stands for a file of TLS and SASL settings that the operator must supply.
@@ -37,7 +37,7 @@ type report struct {
 	formatCommand string
 	membership    membership
 	pod           pod
-	size          terminal.Size
+	size          output.Size
 }
 
 func (r *run) report() *report {

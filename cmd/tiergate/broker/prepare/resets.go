@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"slices"
 
-	"tiergate/cmd/tiergate/next"
-	"tiergate/cmd/tiergate/terminal"
+	"tiergate/cmd/tiergate/shell"
+	"tiergate/internal/output"
 	"tiergate/internal/program"
 )
 
@@ -60,14 +60,14 @@ func (g groupAhead) resetKind() resetKind {
 }
 
 // resetSteps reset the groups that would miss records. Groups with the same text are next to each other.
-func (r *report) resetSteps() []next.Step {
+func (r *report) resetSteps() []shell.Step {
 	groups := slices.Clone(r.result.Groups)
 	slices.SortStableFunc(groups, func(a, b groupAhead) int { return cmp.Compare(a.resetKind(), b.resetKind()) })
 
-	var steps, fallbacks []next.Step
+	var steps, fallbacks []shell.Step
 	for _, g := range groups {
-		s := next.Step{
-			Do: next.After, Note: g.repeatsText(), Command: r.resetCommand(g),
+		s := shell.Step{
+			Do: shell.After, Note: g.repeatsText(), Command: r.resetCommand(g),
 			Text: resetTexts[g.resetKind()] + "Stop the groups now. When the partitions have leaders, reset them:",
 		}
 		if g.ResetTo != nil {
@@ -75,12 +75,12 @@ func (r *report) resetSteps() []next.Step {
 			continue
 		}
 		// --checked does not tell a broker whose turn will come from one that is gone for good.
-		s.Do = next.Fallback
-		s.Nodes = next.SortedNodes(g.of.facts.Successors())
+		s.Do = shell.Fallback
+		s.Nodes = shell.SortedNodes(g.of.facts.Successors())
 		s.Text = onlyIfGone(s.Nodes) + s.Text
 		fallbacks = append(fallbacks, s)
 	}
-	slices.SortStableFunc(fallbacks, func(a, b next.Step) int { return slices.Compare(a.Nodes, b.Nodes) })
+	slices.SortStableFunc(fallbacks, func(a, b shell.Step) int { return slices.Compare(a.Nodes, b.Nodes) })
 
 	deferred := slices.DeleteFunc(slices.Clone(r.result.Groups), func(g groupAhead) bool { return g.ResetTo != nil })
 	return slices.Concat(steps, deferredSteps(deferred), fallbacks)
@@ -88,8 +88,8 @@ func (r *report) resetSteps() []next.Step {
 
 // withFewFallbacks returns the steps for the text. The fallbacks are rarely needed, and there can be one for each group
 // in each partition. So the text has only maxRows of them, and a note on the others.
-func withFewFallbacks(steps []next.Step) []next.Step {
-	isFallback := func(s next.Step) bool { return s.Do == next.Fallback && s.Note != "" } // Only resets have notes.
+func withFewFallbacks(steps []shell.Step) []shell.Step {
+	isFallback := func(s shell.Step) bool { return s.Do == shell.Fallback && s.Note != "" } // Only resets have notes.
 	first := slices.IndexFunc(steps, isFallback)
 	others := slices.DeleteFunc(slices.Clone(steps), isFallback)
 	omitted := len(steps) - len(others) - maxRows
@@ -97,11 +97,11 @@ func withFewFallbacks(steps []next.Step) []next.Step {
 		return steps
 	}
 	shown := steps[first : first+maxRows] // resetSteps puts them next to each other.
-	rest := next.Step{
+	rest := shell.Step{
 		Text: shown[maxRows-1].Text,
 		Note: fmt.Sprintf("... and %s. To get all, run this command with --json BEFORE you start the broker.", program.Count(omitted, "more reset")),
 	}
-	return slices.Concat(others[:first], shown, []next.Step{rest}, others[first:])
+	return slices.Concat(others[:first], shown, []shell.Step{rest}, others[first:])
 }
 
 // repeatsText says what a reset costs. Remote storage tells only offsets, of which some can be markers of transactions.
@@ -117,7 +117,7 @@ func (g groupAhead) repeatsText() string {
 }
 
 // deferredSteps name the groups whose resets depend on the log of a broker that is still stopped.
-func deferredSteps(groups []groupAhead) []next.Step {
+func deferredSteps(groups []groupAhead) []shell.Step {
 	if len(groups) == 0 {
 		return nil
 	}
@@ -127,10 +127,10 @@ func deferredSteps(groups []groupAhead) []next.Step {
 		names = append(names, g.Group)
 		nodes = append(nodes, g.of.facts.Successors()...)
 	}
-	nodes = next.SortedNodes(nodes)
-	return []next.Step{{Do: next.After, Nodes: nodes, Text: fmt.Sprintf(
+	nodes = shell.SortedNodes(nodes)
+	return []shell.Step{{Do: shell.After, Nodes: nodes, Text: fmt.Sprintf(
 		"These groups may miss records, so stop them now: %s. Their resets depend on the logs of %s, where this command prints them. "+
-			"If it prints none there, check the groups with docs/after-recovery.md.", terminal.Listed(slices.Compact(names)), nodeNames(nodes))}}
+			"If it prints none there, check the groups with docs/after-recovery.md.", output.Listed(slices.Compact(names)), nodeNames(nodes))}}
 }
 
 // replays reports whether a group goes back to the log start. A share group always does, since it commits no leader epoch.

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/cmd/tiergate/next"
+	"tiergate/cmd/tiergate/shell"
 	"tiergate/loadtest/rig/tierlog"
 )
 
@@ -59,8 +59,8 @@ func (s *scene) hasDeletedBranch(records [][]byte) {
 }
 
 // resets returns the steps that reset a group.
-func (s *scene) resets() []next.Step {
-	return slices.DeleteFunc(s.lastResult().Next, func(s next.Step) bool { return !strings.Contains(s.Command, "--reset-offsets") })
+func (s *scene) resets() []shell.Step {
+	return slices.DeleteFunc(s.lastResult().Next, func(s shell.Step) bool { return !strings.Contains(s.Command, "--reset-offsets") })
 }
 
 // The restored log has epoch 1 from offset 50 on, and epoch 4 from 200 to 399.
@@ -133,7 +133,7 @@ func TestNoResetBeforeTheLeadersTurn(t *testing.T) {
 	s.hasGroup(position{consumerGroup, 450, 4, 0})
 
 	s.expect(t.Context(), 0, `"committed":450,"end":400,"reset_to":null,"fallback_reset_to":400,`, atX)
-	namesGroup := func(s next.Step) bool {
+	namesGroup := func(s shell.Step) bool {
 		return strings.Contains(s.Text, "billing. Their resets depend on the logs of node 2")
 	}
 	res := s.lastResult()
@@ -266,9 +266,9 @@ func TestCommandsThatChangeATopicCompareItsID(t *testing.T) {
 		s, _, _ := lostScene(t)
 		change(s)
 		s.run(t.Context())
-		steps := slices.DeleteFunc(s.lastResult().Next, func(s next.Step) bool { return !strings.Contains(s.Command, "--bootstrap-server") })
+		steps := slices.DeleteFunc(s.lastResult().Next, func(s shell.Step) bool { return !strings.Contains(s.Command, "--bootstrap-server") })
 		const guard = "--describe --topic orders | grep -q 'TopicId: AQAAAAAAAAAAAAAAAAAAAA' || "
-		if len(steps) == 0 || slices.ContainsFunc(steps, func(s next.Step) bool { return !strings.Contains(s.Command, guard) }) {
+		if len(steps) == 0 || slices.ContainsFunc(steps, func(s shell.Step) bool { return !strings.Contains(s.Command, guard) }) {
 			t.Errorf("%s: got %+v", name, steps)
 		}
 	}

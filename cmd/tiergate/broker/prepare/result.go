@@ -11,7 +11,7 @@ import (
 	"tiergate/cmd/tiergate/broker/placement"
 	"tiergate/cmd/tiergate/broker/policy"
 	"tiergate/cmd/tiergate/broker/recovery"
-	"tiergate/cmd/tiergate/next"
+	"tiergate/cmd/tiergate/shell"
 	"tiergate/internal/program"
 	"tiergate/upstream/lookup"
 )
@@ -52,20 +52,20 @@ type result struct {
 	NotPrepared []left     `json:"not_prepared"`
 
 	// HeldBack means that a start would lose records. Excused means that only a flag makes the exit code 0.
-	HeldBack bool        `json:"held_back"`
-	Excused  bool        `json:"excused"`
-	Next     []next.Step `json:"next"`
+	HeldBack bool         `json:"held_back"`
+	Excused  bool         `json:"excused"`
+	Next     []shell.Step `json:"next"`
 	// Optional are the steps that need a person's decision, so a script that takes all of Next must not meet them.
-	Optional []next.Step `json:"optional_steps"`
+	Optional []shell.Step `json:"optional_steps"`
 	// steps are those of both lists, in the order of the text.
-	steps []next.Step
+	steps []shell.Step
 	// Release ends a hold in every state, whatever that loses. It is nil without a hold.
-	Release *next.Step   `json:"release"`
+	Release *shell.Step  `json:"release"`
 	Disk    string       `json:"disk,omitempty"`
 	Cluster clusterState `json:"cluster,omitempty"`
 	// Latched means that Kafka cannot start on the disk. Undo removes the latches, and is nil without one.
-	Latched bool       `json:"latched"`
-	Undo    *next.Step `json:"undo"`
+	Latched bool        `json:"latched"`
+	Undo    *shell.Step `json:"undo"`
 	// latchDirs and latchFiles are their paths.
 	latchDirs, latchFiles []string
 	// risksCleanShutdown means that a refused start would delete the proof of a clean shutdown.
@@ -223,12 +223,12 @@ func (r *run) finish(end string) {
 	r.display.printJSON(res)
 }
 
-func (res *result) setSteps(steps []next.Step) {
+func (res *result) setSteps(steps []shell.Step) {
 	res.steps = steps
-	res.Next = []next.Step{}
-	res.Optional = []next.Step{}
+	res.Next = []shell.Step{}
+	res.Optional = []shell.Step{}
 	for _, s := range steps {
-		if s.Do == next.Save || s.Do == next.Fallback {
+		if s.Do == shell.Save || s.Do == shell.Fallback {
 			res.Optional = append(res.Optional, s)
 		} else {
 			res.Next = append(res.Next, s)

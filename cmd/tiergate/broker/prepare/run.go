@@ -11,7 +11,7 @@ import (
 	"slices"
 	"time"
 
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 	"tiergate/internal/program"
 	"tiergate/upstream/lookup"
 )
@@ -168,7 +168,7 @@ func (r *run) prepareAll(ctx context.Context, partitions []*partition, place fun
 			return err
 		}
 		r.display.progress("waiting", len(r.candidates), len(r.candidates)+len(again),
-			fmt.Sprintf("Waiting up to %s for %s: %s.", number.Duration(r.options.Wait), program.Count(len(again), "partition"),
+			fmt.Sprintf("Waiting up to %s for %s: %s.", output.Duration(r.options.Wait), program.Count(len(again), "partition"),
 				sentence(again[0].why)))
 		if err := cmp.Or(program.Sleep(ctx, 2*lookEvery), r.look(ctx)); err != nil {
 			return err

@@ -9,17 +9,16 @@ import (
 	"strings"
 
 	"tiergate/cmd/tiergate/broker/recovery"
-	"tiergate/cmd/tiergate/next"
 	"tiergate/cmd/tiergate/shell"
 	"tiergate/codec"
 )
 
 // nextSteps returns what to do after a run for a stopped broker.
-func (r *report) nextSteps() []next.Step {
+func (r *report) nextSteps() []shell.Step {
 	res := r.result
 	switch {
 	case len(r.options.Plan) > 0:
-		return []next.Step{}
+		return []shell.Step{}
 	case res.HeldBack && !r.connected:
 		return r.stepsWithoutBroker()
 	case res.HeldBack:
@@ -27,18 +26,18 @@ func (r *report) nextSteps() []next.Step {
 	case res.isStranger:
 		return r.strangerSteps()
 	case !r.connected || res.DryRun || !res.finished:
-		return []next.Step{}
+		return []shell.Step{}
 	}
 	return r.stepsToStart()
 }
 
 // stepsWhileHeld has the elections before the stops, since an election needs its replica running.
-func (r *report) stepsWhileHeld() []next.Step {
-	var steps []next.Step
+func (r *report) stepsWhileHeld() []shell.Step {
+	var steps []shell.Step
 	first, afterwards := r.uncleanSteps()
 	if len(r.holding(metadataStalled)) > 0 {
-		steps = append(steps, next.Step{
-			Do: next.Run, Command: r.setConfig(codec.RemoteLogMetadata, "min.insync.replicas=1"),
+		steps = append(steps, shell.Step{
+			Do: shell.Run, Command: r.setConfig(codec.RemoteLogMetadata, "min.insync.replicas=1"),
 			Text: "Let the metadata topic work with one replica, and undo that when all brokers are in sync. " +
 				"If the next run says the same, restart the leader of the partition that is named above.",
 		})
@@ -47,11 +46,11 @@ func (r *report) stepsWhileHeld() []next.Step {
 	electsMetadata := slices.Contains(topicsOf(r.holding(longerReplica)), codec.RemoteLogMetadata)
 	if len(r.holding(metadataDenied, notChosen, noConfig, unknownReplica)) > 0 || len(r.holding(metadataOffline)) > 0 && !electsMetadata {
 		const text = "Fix the cause that is named above. If another broker is held back too, its steps may do that."
-		steps = append(steps, next.Step{Do: next.Fix, Text: text})
+		steps = append(steps, shell.Step{Do: shell.Fix, Text: text})
 	}
 
 	if r.hasFailedAction() || !r.judged && !r.options.inPod() {
-		steps = append(steps, next.Step{Do: next.Fix, Text: "Fix the error that has ended this run."})
+		steps = append(steps, shell.Step{Do: shell.Fix, Text: "Fix the error that has ended this run."})
 	}
 
 	if !r.options.inPod() {
@@ -66,7 +65,7 @@ func (r *report) stepsWhileHeld() []next.Step {
 }
 
 // uncleanSteps turn unclean elections off for the time of the hold, and on again.
-func (r *report) uncleanSteps() (off, on []next.Step) {
+func (r *report) uncleanSteps() (off, on []shell.Step) {
 	const key = "unclean.leader.election.enable"
 	text := "Turn unclean elections off:"
 	exposed := r.holding(uncleanElection)
@@ -83,9 +82,9 @@ func (r *report) uncleanSteps() (off, on []next.Step) {
 			// The comparison of the id waits for the quorum too, and the setting would then lose its race with the election.
 			command = r.kafka.SetConfig(topic, key+"=false")
 		}
-		off = append(off, next.Step{Do: next.Run, Text: text, Command: command})
+		off = append(off, shell.Step{Do: shell.Run, Text: text, Command: command})
 		on = append(on,
-			next.Step{Do: next.After, Text: "When all brokers are in sync, turn unclean elections on again:", Command: r.setConfig(topic, key+"=true")})
+			shell.Step{Do: shell.After, Text: "When all brokers are in sync, turn unclean elections on again:", Command: r.setConfig(topic, key+"=true")})
 	}
 	return off, on
 }
@@ -96,7 +95,7 @@ func (r *report) hasFailedAction() bool {
 }
 
 // releaseStep returns the way out of every hold.
-func (r *report) releaseStep() *next.Step {
+func (r *report) releaseStep() *shell.Step {
 	if !r.result.HeldBack {
 		return nil
 	}
@@ -104,14 +103,14 @@ func (r *report) releaseStep() *next.Step {
 	if r.hasFailedAction() && r.options.mayLatch() {
 		how = "leave out --restore and --checked, and use:" // A restore that fails halfway keeps its latch.
 	}
-	return new(r.pod.renewed(next.Step{
-		Do: next.Again, Flags: []string{"--accept-loss=*"},
+	return new(r.pod.renewed(shell.Step{
+		Do: shell.Again, Flags: []string{"--accept-loss=*"},
 		Text: "To start the broker anyway, WHICH CAN LOSE RECORDS FOR GOOD, " + how,
 	}))
 }
 
 // undoStep returns the command that removes the latches, in the order of logdir.Set.Unlatch.
-func (r *report) undoStep() *next.Step {
+func (r *report) undoStep() *shell.Step {
 	if !r.result.Latched {
 		return nil
 	}
@@ -122,8 +121,8 @@ func (r *report) undoStep() *next.Step {
 	if files := r.result.latchFiles; len(files) > 0 {
 		commands = append(commands, "rm -f "+shell.Line(files...))
 	}
-	return &next.Step{
-		Do: next.Run, Command: r.guarded(commands),
+	return &shell.Step{
+		Do: shell.Run, Command: r.guarded(commands),
 		Text: "To give up the restore and leave the logs to Kafka, WHICH CAN LOSE RECORDS TOO, run:",
 	}
 }
@@ -131,40 +130,40 @@ func (r *report) undoStep() *next.Step {
 // lacksRestoreFlag reports whether a run without --restore has found a restore that is not finished.
 func (r *report) lacksRestoreFlag() bool { return r.result.Latched && !r.options.Restore }
 
-func (r *report) againSteps() []next.Step {
+func (r *report) againSteps() []shell.Step {
 	wanting := r.holding(notRequested)
 	switch {
 	case len(r.holding(uncheckedReplica)) > 0:
 		checked := "--checked=" + nodeList(append(stoppedOthers(r.toRestore()), r.result.Node))
-		return []next.Step{{Do: next.Again, Flags: []string{checked}, Text: fmt.Sprintf(
+		return []shell.Step{{Do: shell.Again, Flags: []string{checked}, Text: fmt.Sprintf(
 			"Then take the brokers in turn, and begin with the one that has the most records beyond remote storage. %s "+
 				"When it is this broker's turn, run this command again with %s.", r.beyondRemoteText(), checked)}}
 	case r.electsByFlag():
-		return []next.Step{{Do: next.Again, Flags: []string{"--elect"}, Text: "Run this command again with --elect, which elects the longest " +
+		return []shell.Step{{Do: shell.Again, Flags: []string{"--elect"}, Text: "Run this command again with --elect, which elects the longest " +
 			"running replica. Do not stop a node for that election, because the controllers may need it for their quorum."}}
 	case len(wanting) == 0 && !r.lacksRestoreFlag():
-		return []next.Step{{Do: next.Again, Text: "Run this command again."}}
+		return []shell.Step{{Do: shell.Again, Text: "Run this command again."}}
 	}
 
-	var steps []next.Step
+	var steps []shell.Step
 	if stopped := stoppedOthers(wanting); len(stopped) > 0 {
-		steps = append(steps, next.Step{
-			Do: next.Prepare, Nodes: stopped, Flags: []string{"--restore"},
+		steps = append(steps, shell.Step{
+			Do: shell.Prepare, Nodes: stopped, Flags: []string{"--restore"},
 			Text: fmt.Sprintf("Keep %s stopped, and run this command with --restore there too.", nodeNames(stopped)),
 		})
 	}
-	return append(steps, next.Step{Do: next.Again, Flags: []string{"--restore"}, Text: "Run this command again with --restore."})
+	return append(steps, shell.Step{Do: shell.Again, Flags: []string{"--restore"}, Text: "Run this command again with --restore."})
 }
 
 // uncheckedSteps send the operator to the stopped brokers that --checked leaves out.
-func (r *report) uncheckedSteps() []next.Step {
+func (r *report) uncheckedSteps() []shell.Step {
 	nodes := nodesOf(r.holding(uncheckedReplica))
 	if len(nodes) == 0 {
 		return nil
 	}
 	text := fmt.Sprintf("Stop the producers of these partitions. START NO BROKER until this command has also run on %s, "+
 		"whose disks it cannot see from here. If a broker will never return, count it as checked, and add --elect.", nodeNames(nodes))
-	return []next.Step{{Do: next.Prepare, Nodes: nodes, Flags: []string{"--restore"}, Text: text}}
+	return []shell.Step{{Do: shell.Prepare, Nodes: nodes, Flags: []string{"--restore"}, Text: text}}
 }
 
 // beyondRemoteText gives the number by which the operator orders the brokers.
@@ -181,8 +180,8 @@ func (r *report) toRestore() judgments {
 }
 
 // choiceSteps are for partitions that lose some records either way.
-func (r *report) choiceSteps() []next.Step {
-	var steps []next.Step
+func (r *report) choiceSteps() []shell.Step {
+	var steps []shell.Step
 	twoWays := r.holding(diverged, epochsMissing, unreadableLog)
 	keepsLeaderStopped := !r.options.inPod() && r.canStop() // Nobody can keep a pod stopped.
 	for _, j := range r.holding(leaderBehind) {
@@ -191,8 +190,8 @@ func (r *report) choiceSteps() []next.Step {
 		}
 	}
 	if len(twoWays) > 0 {
-		steps = append(steps, next.Step{
-			Do: next.Choose, Flags: []string{
+		steps = append(steps, shell.Step{
+			Do: shell.Choose, Flags: []string{
 				"--discard-local=" + patternsOf(r.options.DiscardLocal, twoWays),
 				"--accept-loss=" + patternsOf(r.options.AcceptLoss, twoWays),
 			},
@@ -215,16 +214,16 @@ func (r *report) choiceSteps() []next.Step {
 			text = fmt.Sprintf("A partition cannot keep two histories. To save the other records, copy the directories of %s on %s "+
 				"to a place outside the log directories. ", forked.listed(), nodeNames(nodesOf(forked))) + text
 		}
-		steps = append(steps, next.Step{
-			Do: next.Choose, Flags: []string{"--accept-loss=" + patternsOf(r.options.AcceptLoss, oneWay)},
+		steps = append(steps, shell.Step{
+			Do: shell.Choose, Flags: []string{"--accept-loss=" + patternsOf(r.options.AcceptLoss, oneWay)},
 			Text: text,
 		})
 	}
 	return steps
 }
 
-func (r *report) stepsToStart() []next.Step {
-	var steps []next.Step
+func (r *report) stepsToStart() []shell.Step {
+	var steps []shell.Step
 	if r.result.groupsErr != nil {
 		steps = append(steps, r.openGroupsStep())
 	}
@@ -243,13 +242,13 @@ func (r *report) stepsToStart() []next.Step {
 	return append(steps, r.checkStep())
 }
 
-func (r *report) formatStep() next.Step {
-	return next.Step{Do: next.Format, Command: r.formatCommand, Text: "A log directory is not formatted. " +
+func (r *report) formatStep() shell.Step {
+	return shell.Step{Do: shell.Format, Command: r.formatCommand, Text: "A log directory is not formatted. " +
 		"If its disk is not mounted, mount it and run this again. Otherwise format it, unless the broker's start script does:"}
 }
 
-func (r *report) startStep() next.Step {
-	start := next.Step{Do: next.Start, Nodes: []int32{r.result.Node}, Text: "Start the broker."}
+func (r *report) startStep() shell.Step {
+	start := shell.Step{Do: shell.Start, Nodes: []int32{r.result.Node}, Text: "Start the broker."}
 	if stopped := stoppedOthers(r.toRestore()); len(stopped) > 0 {
 		start.Text = fmt.Sprintf("Start the broker, unless one with more records beyond remote storage has not had its turn yet. %s "+
 			"Then go on with %s: run this command there, and do what it prints.", r.beyondRemoteText(), nodeNames(stopped))
@@ -262,22 +261,22 @@ func (r *report) startStep() next.Step {
 }
 
 // openGroupsStep says what the run could not check. It cannot hold the broker back, whose start the coordinators may need.
-func (r *report) openGroupsStep() next.Step {
+func (r *report) openGroupsStep() shell.Step {
 	text := "STILL OPEN: not all groups could be checked for offsets beyond the new end, where they would miss new records. "
 	if !r.options.inPod() {
 		text += "If the cause that is named above can pass, run this command again before the start. Otherwise keep the producers stopped. "
 	}
-	return next.Step{
-		Do: next.After, Command: r.kafka.Command("kafka-consumer-groups.sh", "--describe", "--all-groups"),
+	return shell.Step{
+		Do: shell.After, Command: r.kafka.Command("kafka-consumer-groups.sh", "--describe", "--all-groups"),
 		Text: text + "When the partitions have leaders, reset each group whose CURRENT-OFFSET is above LOG-END-OFFSET in this list. " +
 			"If a broker has led with an empty or short log, reset it with --to-earliest, because the log end would skip records:",
 	}
 }
 
-func (r *report) checkStep() next.Step {
-	check := next.Step{Do: next.After, Text: "When the broker is in sync, check that it can read remote storage:", Command: r.checkCommand()}
+func (r *report) checkStep() shell.Step {
+	check := shell.Step{Do: shell.After, Text: "When the broker is in sync, check that it can read remote storage:", Command: r.checkCommand()}
 	if r.options.inPod() {
-		check = next.Step{Do: next.After, Text: fmt.Sprintf("When the broker is in sync, \"tiergate replicas --node %d --read\" checks that it can "+
+		check = shell.Step{Do: shell.After, Text: fmt.Sprintf("When the broker is in sync, \"tiergate replicas --node %d --read\" checks that it can "+
 			"read remote storage.", r.result.Node)}
 	}
 	if len(r.result.Restored) > 0 {
@@ -297,7 +296,7 @@ func nodesOf(all []*judgment) []int32 {
 	for _, j := range all {
 		nodes = append(nodes, j.Nodes...)
 	}
-	return next.SortedNodes(nodes)
+	return shell.SortedNodes(nodes)
 }
 
 func stoppedOthers(all []*judgment) []int32 {
@@ -305,7 +304,7 @@ func stoppedOthers(all []*judgment) []int32 {
 	for _, j := range all {
 		nodes = append(nodes, j.facts.Stopped()...)
 	}
-	return next.SortedNodes(nodes)
+	return shell.SortedNodes(nodes)
 }
 
 // patternsOf returns the value of a flag. It repeats the patterns that were given, since a new value replaces a pod's old one.
@@ -322,7 +321,7 @@ func nodeList(nodes []int32) string {
 	if len(nodes) == 0 {
 		return "-"
 	}
-	return strings.ReplaceAll(next.NodeList(next.SortedNodes(nodes)), " ", "")
+	return strings.ReplaceAll(shell.NodeList(shell.SortedNodes(nodes)), " ", "")
 }
 
 // nodeNames returns "node 2" or "nodes 2, 3".
@@ -330,5 +329,5 @@ func nodeNames(nodes []int32) string {
 	if len(nodes) == 1 {
 		return "node " + nodeList(nodes)
 	}
-	return "nodes " + next.NodeList(next.SortedNodes(nodes))
+	return "nodes " + shell.NodeList(shell.SortedNodes(nodes))
 }

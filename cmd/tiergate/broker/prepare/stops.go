@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 
-	"tiergate/cmd/tiergate/next"
 	"tiergate/cmd/tiergate/shell"
 )
 
@@ -19,7 +18,7 @@ const electionsPerCommand = 200
 
 // electionSteps elect the running replicas that have most records. An unclean election takes the first live replica of
 // the assignment, so the running replicas in front of the right one are stopped for it.
-func (r *report) electionSteps() []next.Step {
+func (r *report) electionSteps() []shell.Step {
 	type election struct {
 		inFront    []int32
 		winners    []int32
@@ -31,14 +30,14 @@ func (r *report) electionSteps() []next.Step {
 		inFront := j.runningInFront()
 		key := nodeList(inFront)
 		if elections[key] == nil {
-			elections[key] = &election{inFront: next.SortedNodes(inFront)}
+			elections[key] = &election{inFront: shell.SortedNodes(inFront)}
 		}
 		elections[key].winners = append(elections[key].winners, j.Nodes[0])
 		elections[key].partitions = append(elections[key].partitions, j)
 	}
-	var steps []next.Step
+	var steps []shell.Step
 	if stopped := stoppedOthers(longer); len(stopped) > 0 {
-		steps = append(steps, next.Step{Do: next.Prepare, Nodes: stopped, Text: fmt.Sprintf("A stopped broker may have even more. "+
+		steps = append(steps, shell.Step{Do: shell.Prepare, Nodes: stopped, Text: fmt.Sprintf("A stopped broker may have even more. "+
 			"Run this command on %s, unless you have done so. If a log there is longer, give that broker its turn before the election.",
 			nodeNames(stopped))})
 	}
@@ -50,14 +49,14 @@ func (r *report) electionSteps() []next.Step {
 		if len(e.inFront) > 0 {
 			text := fmt.Sprintf("Stop %s, or the next election would take a shorter replica. "+
 				"To elect without a stop, run this command with --elect instead.", nodeNames(e.inFront))
-			steps = append(steps, next.Step{Do: next.Stop, Nodes: e.inFront, Text: text})
+			steps = append(steps, shell.Step{Do: shell.Stop, Nodes: e.inFront, Text: text})
 		}
-		elect := fmt.Sprintf("Of the running brokers, elect the one with the longest log (%s):", nodeNames(next.SortedNodes(e.winners)))
+		elect := fmt.Sprintf("Of the running brokers, elect the one with the longest log (%s):", nodeNames(shell.SortedNodes(e.winners)))
 		for some := range slices.Chunk(e.partitions, electionsPerCommand) {
-			steps = append(steps, next.Step{Do: next.Run, Text: elect, Command: r.electionCommand(some)})
+			steps = append(steps, shell.Step{Do: shell.Run, Text: elect, Command: r.electionCommand(some)})
 		}
 		if len(e.inFront) > 0 {
-			steps = append(steps, next.Step{Do: next.Resume, Nodes: e.inFront, Text: fmt.Sprintf("Start %s again.", nodeNames(e.inFront))})
+			steps = append(steps, shell.Step{Do: shell.Resume, Nodes: e.inFront, Text: fmt.Sprintf("Start %s again.", nodeNames(e.inFront))})
 		}
 	}
 	return steps
@@ -105,11 +104,11 @@ func (r *report) toStop() (short, leading []int32) {
 // canStop reports whether a broker is left for the next run after the stops.
 func (r *report) canStop() bool { return !r.areLastBrokers(slices.Concat(r.toStop())) }
 
-func (r *report) stopSteps() []next.Step {
+func (r *report) stopSteps() []shell.Step {
 	short, leading := r.toStop()
 	if r.areLastBrokers(short) && len(short) > 0 {
-		return []next.Step{{
-			Do: next.Choose, Nodes: short, Flags: []string{"--accept-loss=" + patternsOf(r.options.AcceptLoss, r.holding(shortReplica))},
+		return []shell.Step{{
+			Do: shell.Choose, Nodes: short, Flags: []string{"--accept-loss=" + patternsOf(r.options.AcceptLoss, r.holding(shortReplica))},
 			Text: fmt.Sprintf("Kafka must not elect %s, but tiergate needs a running broker, and there is no other. "+
 				"If you can, start another broker that has its disk, and run this command again. Otherwise use the flag below, "+
 				"and stop %[1]s after that run, BEFORE THIS BROKER STARTS. Then run this command with --restore there.", nodeNames(short)),
@@ -118,18 +117,18 @@ func (r *report) stopSteps() []next.Step {
 	if !r.canStop() {
 		leading = nil
 	}
-	var steps []next.Step
+	var steps []shell.Step
 	if len(short) > 0 {
 		steps = append(steps,
-			next.Step{Do: next.Stop, Nodes: short, Text: fmt.Sprintf("Stop %s.", nodeNames(short))},
-			next.Step{
-				Do: next.Prepare, Nodes: short, Flags: []string{"--restore"},
+			shell.Step{Do: shell.Stop, Nodes: short, Text: fmt.Sprintf("Stop %s.", nodeNames(short))},
+			shell.Step{
+				Do: shell.Prepare, Nodes: short, Flags: []string{"--restore"},
 				Text: "Run this command with --restore there, but start nothing yet. This broker's turn comes first, even if it has fewer records.",
 			})
 	}
 	leading = slices.DeleteFunc(leading, func(node int32) bool { return slices.Contains(short, node) })
-	if nodes := next.SortedNodes(leading); len(nodes) > 0 {
-		steps = append(steps, next.Step{Do: next.Stop, Nodes: nodes, Text: fmt.Sprintf("To keep the records, stop %s before producers write, "+
+	if nodes := shell.SortedNodes(leading); len(nodes) > 0 {
+		steps = append(steps, shell.Step{Do: shell.Stop, Nodes: nodes, Text: fmt.Sprintf("To keep the records, stop %s before producers write, "+
 			"so that this broker's turn comes first. To give the records up instead, add --discard-local with the topics' names. "+
 			`If no disk was lost, first see "If a broker has only crashed" in docs/restore.md.`, nodeNames(nodes))})
 	}

@@ -6,7 +6,7 @@ package prepare
 import (
 	"fmt"
 
-	"tiergate/cmd/tiergate/next"
+	"tiergate/cmd/tiergate/shell"
 )
 
 // If most voters lose their disks and start before the others, they form an empty cluster with the old cluster's id. A voter
@@ -42,7 +42,7 @@ func (r *report) strangerText() string {
 		"This disk may then have the last copy of the cluster's metadata, which a start destroys.\n", r.result.Node)
 }
 
-func (r *report) strangerSteps() []next.Step {
-	return []next.Step{{Do: next.Fix, Text: "Before the broker starts, copy its metadata directory and its log directories to another place. " +
+func (r *report) strangerSteps() []shell.Step {
+	return []shell.Step{{Do: shell.Fix, Text: "Before the broker starts, copy its metadata directory and its log directories to another place. " +
 		`Start it only if its topics were deleted on purpose. Otherwise see "If wiped nodes have formed an empty cluster" in docs/quorum.md.`}}
 }

@@ -11,8 +11,7 @@ import (
 
 	"tiergate/cmd/tiergate/broker/policy"
 	"tiergate/cmd/tiergate/broker/recovery"
-	"tiergate/cmd/tiergate/terminal"
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 	"tiergate/internal/program"
 	"tiergate/upstream/survey"
 )
@@ -110,16 +109,16 @@ func (res *result) preparedText() string {
 		text += fmt.Sprintf(", %d in place of an old log", n)
 	}
 	if res.SavedBytes > 0 {
-		text += fmt.Sprintf(". That saves about %s", number.Bytes(res.SavedBytes))
+		text += fmt.Sprintf(". That saves about %s", output.Bytes(res.SavedBytes))
 	}
 	if res.CopiedBytes != nil {
-		text += fmt.Sprintf(". About %s remain to copy", number.Bytes(*res.CopiedBytes))
+		text += fmt.Sprintf(". About %s remain to copy", output.Bytes(*res.CopiedBytes))
 	}
 	text += ".\n"
 	if len(res.NotPrepared) == 0 {
 		return text
 	}
-	var why terminal.Groups
+	var why output.Groups
 	for _, p := range res.NotPrepared {
 		why.Add(sentence(p.Reason), p.id().String())
 	}
@@ -135,7 +134,7 @@ func (res *result) arrivalText(check string) string {
 	if n := len(res.Removed); n > 0 {
 		fmt.Fprintf(&out, "Removed %s.\n", countDirectories(n, "unused "))
 	}
-	var why terminal.Groups
+	var why output.Groups
 	for _, d := range res.Doubts {
 		why.Add(cmp.Or(doubtSentences[d.State], survey.State(d.State).Sentence()), d.id().String())
 	}

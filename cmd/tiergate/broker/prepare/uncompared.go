@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"tiergate/cmd/tiergate/broker/recovery"
-	"tiergate/cmd/tiergate/terminal"
+	"tiergate/internal/output"
 	"tiergate/internal/program"
 )
 
@@ -86,7 +86,7 @@ func (res *result) notComparedText() string {
 	if len(res.NotCompared) == 0 {
 		return ""
 	}
-	var groups terminal.Groups
+	var groups output.Groups
 	sentences := map[reason]string{}
 	for _, row := range res.NotCompared {
 		if sentences[row.Reason] == "" {

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"tiergate/cmd/tiergate/shell"
-	"tiergate/cmd/tiergate/terminal"
+	"tiergate/internal/output"
 )
 
 // adviseOnCopies prints once how replicas can skip that Kafka is copying. prepare needs KRaft, so it prints nothing unless
@@ -20,10 +20,10 @@ func (r *run) adviseOnCopies(replicas []string) {
 	r.advised = true
 	if r.options.DryRun && !r.view.Load().Lists(r.broker.ID) {
 		r.display.note(fmt.Sprintf("Kafka would copy %s from the leader's disk. To skip what is uploaded, run this before the broker starts:",
-			terminal.Listed(replicas)))
+			output.Listed(replicas)))
 	} else {
 		r.display.note(fmt.Sprintf("Kafka copies %s from the leader's disk. To skip what is uploaded, end this run, "+
-			"stop the broker, replace those logs, and start the broker again:", terminal.Listed(replicas)))
+			"stop the broker, replace those logs, and start the broker again:", output.Listed(replicas)))
 		r.display.note("    " + shell.Line("kafka-server-stop.sh", fmt.Sprint("--node-id=", r.broker.ID)))
 	}
 	r.display.note("    " + r.prepareCommand())

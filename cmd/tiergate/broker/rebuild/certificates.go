@@ -17,9 +17,9 @@ import (
 	"strings"
 	"time"
 
-	"tiergate/cmd/tiergate/terminal"
 	"tiergate/internal/input/textfile"
 	"tiergate/internal/input/tlsfile"
+	"tiergate/internal/output"
 	"tiergate/proxy/identity"
 	"tiergate/upstream/login"
 )
@@ -124,7 +124,7 @@ func (c certificates) forHost(own *login.TLS, host string) (*tls.Certificate, er
 		return own.Certificate, nil
 	}
 	return nil, fmt.Errorf("tiergate has no certificate that the broker accepts for %s (%s)\n"+
-		"Give one with --leader-cert, or a CA that the broker trusts with --issuer-cert and --issuer-key", host, terminal.Listed(faults))
+		"Give one with --leader-cert, or a CA that the broker trusts with --issuer-cert and --issuer-key", host, output.Listed(faults))
 }
 
 func whyRefused(err error) string {

@@ -13,8 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"tiergate/cmd/tiergate/terminal"
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 	"tiergate/internal/program"
 )
 
@@ -98,11 +97,11 @@ func (d *display) logger() *slog.Logger {
 	}}))
 }
 
-func (d *display) size() terminal.Size {
+func (d *display) size() output.Size {
 	if os.Getenv("TERM") == "dumb" {
-		return terminal.Size{}
+		return output.Size{}
 	}
-	return terminal.SizeOf(d.out)
+	return output.SizeOf(d.out)
 }
 
 func (d *display) printJSON(line any) { _ = json.NewEncoder(d.out).Encode(line) } // the broker's rebuild goes on without a reader
@@ -178,7 +177,7 @@ func about(bytes *int64) string {
 	if bytes == nil {
 		return "unknown"
 	}
-	return "about " + number.Bytes(*bytes)
+	return "about " + output.Bytes(*bytes)
 }
 
 func (p progress) line() string {
@@ -188,10 +187,10 @@ func (p progress) line() string {
 	}
 	text += fmt.Sprintf(", to go: %s, skipped: %d, saved: %s", about(p.BytesToGo), p.Skipped, about(&p.SavedBytes))
 	if p.HeldBack > 0 {
-		text += ", held back: " + program.Printable(terminal.Listed(p.heldBack))
+		text += ", held back: " + program.Printable(output.Listed(p.heldBack))
 	}
 	if p.Offline > 0 {
-		text += ", offline: " + program.Printable(terminal.Listed(p.offline))
+		text += ", offline: " + program.Printable(output.Listed(p.offline))
 	}
 	return text + "\n"
 }
@@ -204,12 +203,12 @@ func (p progress) block() string {
 		return text + "  " + what + "\n"
 	}
 	text += fmt.Sprintf("  to go      %s\n  skipped    %s, %s saved\n  received   %s\n",
-		about(p.BytesToGo), program.Count(p.Skipped, "partition"), about(&p.SavedBytes), number.Bytes(p.ReceivedBytes))
+		about(p.BytesToGo), program.Count(p.Skipped, "partition"), about(&p.SavedBytes), output.Bytes(p.ReceivedBytes))
 	if p.HeldBack > 0 {
-		text += "  held back  " + program.Printable(terminal.Listed(p.heldBack)) + ": can the broker read remote storage?\n"
+		text += "  held back  " + program.Printable(output.Listed(p.heldBack)) + ": can the broker read remote storage?\n"
 	}
 	if p.Offline > 0 {
-		text += "  offline    " + program.Printable(terminal.Listed(p.offline)) + ": has a log directory failed?\n"
+		text += "  offline    " + program.Printable(output.Listed(p.offline)) + ": has a log directory failed?\n"
 	}
 	return text
 }

@@ -15,7 +15,7 @@ import (
 	"tiergate/cmd/tiergate/broker/brokerfile"
 	"tiergate/cmd/tiergate/broker/placement"
 	"tiergate/cmd/tiergate/broker/policy"
-	"tiergate/cmd/tiergate/terminal"
+	"tiergate/internal/output"
 	"tiergate/internal/program"
 	"tiergate/proxy/replica"
 )
@@ -111,7 +111,7 @@ func (r *run) predict(ctx context.Context, f *policy.Facts) policy.Planned {
 	return p
 }
 
-func dryRunText(node int32, predictions []policy.Planned, size terminal.Size) string {
+func dryRunText(node int32, predictions []policy.Planned, size output.Size) string {
 	if len(predictions) == 0 {
 		return fmt.Sprintf("Node %d has no replicas. A run would wait for a reassignment.\n", node)
 	}

@@ -14,8 +14,8 @@ import (
 	"slices"
 
 	"tiergate/cmd/tiergate/broker/placement"
-	"tiergate/cmd/tiergate/terminal"
 	"tiergate/codec"
+	"tiergate/internal/output"
 	"tiergate/upstream/lookup"
 )
 
@@ -59,7 +59,7 @@ func (r *run) noteLosses(v *placement.View, down func() bool) {
 		r.display.noteOnce(fmt.Sprintf("WARNING: do not start node %d yet. It has no log of %s, "+
 			"and no other replica is in sync. It would lead with an empty log, "+
 			"and Kafka would then delete the remote segments. \"tiergate prepare --restore\" keeps what is uploaded.",
-			r.broker.ID, terminal.Listed(names)))
+			r.broker.ID, output.Listed(names)))
 	}
 }
 

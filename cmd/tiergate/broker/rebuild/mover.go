@@ -13,8 +13,7 @@ import (
 
 	"tiergate/cmd/tiergate/broker/placement"
 	"tiergate/cmd/tiergate/broker/policy"
-	"tiergate/cmd/tiergate/terminal"
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 	"tiergate/proxy/replica"
 	"tiergate/upstream/lookup"
 	"tiergate/upstream/survey"
@@ -346,7 +345,7 @@ func (m *mover) pauseSkips(cause string) {
 		m.proof = proofNeeded
 		m.forgetFirst()
 	}
-	m.note(fmt.Sprintf("%s Nothing skips for %s.", cause, number.Duration(m.pause)))
+	m.note(fmt.Sprintf("%s Nothing skips for %s.", cause, output.Duration(m.pause)))
 }
 
 // letGo leaves replicas to Kafka for a while. Those that wait for the first skip have a limit of their own.
@@ -367,7 +366,7 @@ func (m *mover) letGo(replicas []lookup.Partition, d time.Duration) {
 		}
 	}
 	if len(names) > 0 {
-		m.note(fmt.Sprintf("No progress for %s in %s. tiergate lets go, and tries again later.", number.Duration(d), terminal.Listed(names)))
+		m.note(fmt.Sprintf("No progress for %s in %s. tiergate lets go, and tries again later.", output.Duration(d), output.Listed(names)))
 	}
 }
 

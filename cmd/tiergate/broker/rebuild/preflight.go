@@ -22,9 +22,8 @@ import (
 	"tiergate/cmd/tiergate/broker/brokerfile"
 	"tiergate/cmd/tiergate/broker/placement"
 	"tiergate/cmd/tiergate/broker/policy"
-	"tiergate/cmd/tiergate/terminal"
 	"tiergate/codec"
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 	"tiergate/proxy"
 	"tiergate/upstream/login"
 	"tiergate/upstream/lookup"
@@ -166,7 +165,7 @@ func (r *run) checkFound(ctx context.Context, found bool) error { //nolint:reviv
 	}
 	return fmt.Errorf("node %d is running, but no process here has locked %s\n"+
 		"Run tiergate on its machine. If it uses other log directories than those in its file, "+
-		"give --log-dir, --override or --broker-pid", b.ID, terminal.Listed(b.LogDirs))
+		"give --log-dir, --override or --broker-pid", b.ID, output.Listed(b.LogDirs))
 }
 
 // readLag returns the least replica.lag.time.max.ms of the other brokers.
@@ -207,7 +206,7 @@ func (r *run) checkBackoff(v *placement.View) error {
 	follows := slices.ContainsFunc(v.Replicas, func(a placement.Assigned) bool { return a.InSync && a.Leader != r.broker.ID })
 	if pause := time.Duration(ms) * time.Millisecond; follows && pause >= r.lag.behind() {
 		return fmt.Errorf("%s is %d: writes to the broker's partitions would wait for %s when the redirect begins, and again when it ends",
-			name, ms, number.Duration(pause))
+			name, ms, output.Duration(pause))
 	}
 	return nil
 }

@@ -19,7 +19,7 @@ import (
 	"tiergate/cmd/tiergate/broker/brokerfile"
 	"tiergate/cmd/tiergate/broker/placement"
 	"tiergate/cmd/tiergate/broker/policy"
-	"tiergate/cmd/tiergate/terminal"
+	"tiergate/internal/output"
 	"tiergate/internal/program"
 	"tiergate/proxy/replica"
 	"tiergate/upstream/lookup"
@@ -244,7 +244,7 @@ func (r *run) look(ctx context.Context) progress {
 	}
 	if len(stalled) > 0 && now.Sub(r.stallNoted) > stallNoteEvery {
 		r.stallNoted = now
-		r.display.note(fmt.Sprintf("No progress for a minute in %s. That is normal under a tight throttle.", terminal.Listed(stalled)))
+		r.display.note(fmt.Sprintf("No progress for a minute in %s. That is normal under a tight throttle.", output.Listed(stalled)))
 	}
 	for _, h := range histories {
 		p.SavedBytes += h.saved

@@ -9,8 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"tiergate/cmd/tiergate/terminal"
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 	"tiergate/internal/program"
 	"tiergate/proxy/replica"
 	"tiergate/upstream/lookup"
@@ -40,23 +39,23 @@ func (res *result) text() string {
 			how, res.Seconds, res.Node, res.InSync, program.Count(res.Replicas, "replica"))
 	}
 	if len(res.Skipped) > 0 {
-		fmt.Fprintf(&out, "%s skipped: an estimated %s saved.\n", program.Count(len(res.Skipped), "partition"), number.Bytes(res.SavedBytes))
+		fmt.Fprintf(&out, "%s skipped: an estimated %s saved.\n", program.Count(len(res.Skipped), "partition"), output.Bytes(res.SavedBytes))
 	}
 	if res.Read > 0 {
 		fmt.Fprintf(&out, "The broker has delivered records from remote storage for a sample of %s.\n", program.Count(res.Read, "partition"))
 	}
 	if res.ReceivedBytes > 0 {
-		fmt.Fprintf(&out, "The leaders sent %s through tiergate.\n", number.Bytes(res.ReceivedBytes))
+		fmt.Fprintf(&out, "The leaders sent %s through tiergate.\n", output.Bytes(res.ReceivedBytes))
 	}
 	if len(res.Copied) > 0 {
-		var why terminal.Groups
+		var why output.Groups
 		for _, c := range res.Copied {
 			why.Add(c.Reason.Sentence(), lookup.Partition{Topic: c.Topic, Index: c.Partition}.String())
 		}
 		fmt.Fprintf(&out, "%s did not skip:\n%s", program.Count(len(res.Copied), "partition"), why)
 	}
 	if len(res.Doubts) > 0 {
-		var why terminal.Groups
+		var why output.Groups
 		for _, d := range res.Doubts {
 			why.Add(cmp.Or(doubtSentences[d.State], survey.State(d.State).Sentence()), d.partition().String())
 		}

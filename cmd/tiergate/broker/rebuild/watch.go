@@ -14,9 +14,8 @@ import (
 	"time"
 
 	"tiergate/cmd/tiergate/broker/placement"
-	"tiergate/cmd/tiergate/terminal"
 	"tiergate/codec"
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 	"tiergate/proxy/replica"
 	"tiergate/upstream/lookup"
 )
@@ -223,10 +222,10 @@ func (w *watch) checkFollowers(r reading, followed []placement.Assigned) error {
 	switch {
 	case len(behind) > 0:
 		return fmt.Errorf("replicas in the ISR have been behind their leaders for %s: %s",
-			number.Duration(w.lag.behind()), terminal.Listed(behind))
+			output.Duration(w.lag.behind()), output.Listed(behind))
 	case len(unseen) > 0:
 		return fmt.Errorf("tiergate's client has got no offsets for %s, so it cannot tell whether replicas in the ISR keep up: %s",
-			number.Duration(w.lag.giveUp()), terminal.Listed(unseen))
+			output.Duration(w.lag.giveUp()), output.Listed(unseen))
 	}
 	return nil
 }
@@ -264,7 +263,7 @@ func (w *watch) checkHeld(r reading, followed []placement.Assigned, moving map[l
 	w.held = next
 	w.mover.letGo(still, w.lag.letGo())
 	if len(stuck) > 0 {
-		return fmt.Errorf("replicas that tiergate has let go of still make no progress: %s", terminal.Listed(stuck))
+		return fmt.Errorf("replicas that tiergate has let go of still make no progress: %s", output.Listed(stuck))
 	}
 	return nil
 }

@@ -13,9 +13,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"tiergate/cmd/tiergate/next"
-	"tiergate/cmd/tiergate/terminal"
+	"tiergate/cmd/tiergate/shell"
 	"tiergate/codec"
+	"tiergate/internal/output"
 	"tiergate/internal/program"
 	"tiergate/upstream/lookup"
 	"tiergate/upstream/survey"
@@ -25,7 +25,7 @@ import (
 const namesListed = 10
 
 // advice returns the problems and what to do about them, or "".
-func (r report) advice(size terminal.Size) string {
+func (r report) advice(size output.Size) string {
 	lines := slices.Concat(r.problemsOfCluster(), r.lostUploads(), r.deletedSegments(), r.findings(), r.problemsOfNodes(), r.notices())
 	if len(lines) == 0 {
 		return ""
@@ -132,7 +132,7 @@ func (r report) leaderless() (lines []string) {
 	}
 	for _, cause := range causes {
 		count := program.Count(len(names[cause]), "partition")
-		lines = append(lines, fmt.Sprintf("PROBLEM: no leader for %s: %s. %s", count, terminal.Listed(names[cause]), cause))
+		lines = append(lines, fmt.Sprintf("PROBLEM: no leader for %s: %s. %s", count, output.Listed(names[cause]), cause))
 	}
 	return lines
 }
@@ -151,7 +151,7 @@ func whyNoLeader(p *survey.Partition) string {
 	awaited := fmt.Sprintf("Kafka waits for node %d, which is down or returns no offsets. If its disk is intact, start that broker. ", node)
 	if nodes := p.UnknownCandidates(); len(nodes) > 1 {
 		awaited = fmt.Sprintf("Kafka waits for one of the nodes %s, which are down or return no offsets. "+
-			"If all their disks are intact, start those brokers. ", next.NodeList(next.SortedNodes(nodes)))
+			"If all their disks are intact, start those brokers. ", shell.NodeList(shell.SortedNodes(nodes)))
 	}
 	return awaited + "If a disk is lost or rolled back, start no broker before tiergate prepare --restore has run on every stopped broker " +
 		"of the partition. If a broker will never return, give a new one its node id and an empty disk, and run that command there."

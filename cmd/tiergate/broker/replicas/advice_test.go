@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"tiergate/cmd/tiergate/shell"
-	"tiergate/cmd/tiergate/terminal"
+	"tiergate/internal/output"
 	"tiergate/upstream/survey"
 )
 
@@ -109,7 +109,7 @@ func TestAdvice(t *testing.T) {
 			reportOf(1, with(survey.Inconsistent, survey.DeliversAborted), intact(0, 100)), `"replicas":[2,1]`, "Remove the affected replicas",
 		},
 	} {
-		text := c.report.text(terminal.Size{})
+		text := c.report.text(output.Size{})
 		if c.report.isComplete() || !strings.Contains(text, c.want) || strings.Contains(text, c.unwanted) {
 			t.Errorf("%s: complete: %t, with the text\n%s\nwant a problem with %q and without %q",
 				name, c.report.isComplete(), text, c.want, c.unwanted)
@@ -121,7 +121,7 @@ func TestLostUploads(t *testing.T) {
 	for _, restorable := range []bool{false, true} {
 		r := reportOf(1, &survey.Replica{State: survey.Intact, InSync: true})
 		r.rows[0].of.Lost = &survey.Loss{End: 1200, Restorable: restorable}
-		text := r.text(terminal.Size{})
+		text := r.text(output.Size{})
 		isNamed := strings.Contains(text, "orders-0 has lost at least the uploaded offsets 0 to 1199") && strings.Contains(r.summary(), "LOST")
 		if !isNamed || r.isComplete() || strings.Contains(text, "--restore") != restorable {
 			t.Errorf("restorable: %t, complete: %t, with the text\n%s", restorable, r.isComplete(), text)
@@ -154,7 +154,7 @@ func TestFindingsAboutTheRemoteLog(t *testing.T) {
 		"PROBLEM: orders-0 has lost the offsets 30 to 59 in remote storage":                                     gap,
 	} {
 		r.read = true
-		text := r.text(terminal.Size{})
+		text := r.text(output.Size{})
 		if r.isComplete() || !strings.HasPrefix(text, want) || strings.Count(text, "PROBLEM") != 1 || strings.Contains(text, "WARNING") ||
 			strings.Contains(text, "intact") || strings.Contains(text, "kafka-delete-records.sh") {
 			t.Errorf("complete: %t, with the text\n%s\nwant only the problem %q, and no deletion", r.isComplete(), text, want)

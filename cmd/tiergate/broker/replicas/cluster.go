@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/cmd/tiergate/terminal"
 	"tiergate/codec"
+	"tiergate/internal/output"
 	"tiergate/internal/program"
 	"tiergate/upstream/lookup"
 	"tiergate/upstream/survey"
@@ -90,7 +90,7 @@ func (r report) problemsOfCluster() (lines []string) {
 	if names := r.leaderlessInternal; len(names) > 0 {
 		lines = append(lines, fmt.Sprintf("PROBLEM: no leader for %s of Kafka's internal topics: %s. Their groups or transactions cannot work. "+
 			"Start the brokers that still have these partitions on their disks. If all brokers run, restart the one with the new disk once.",
-			program.Count(len(names), "partition"), terminal.Listed(names)))
+			program.Count(len(names), "partition"), output.Listed(names)))
 	}
 	return lines
 }

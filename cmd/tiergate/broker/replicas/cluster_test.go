@@ -14,9 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/cmd/tiergate/next"
-	"tiergate/cmd/tiergate/terminal"
+	"tiergate/cmd/tiergate/shell"
 	"tiergate/codec"
+	"tiergate/internal/output"
 	"tiergate/upstream/survey"
 )
 
@@ -39,7 +39,7 @@ func TestInternalTopicsWithoutALeader(t *testing.T) {
 	}
 	names, err := leaderlessInternal(t.Context(), fixedBroker{resp}, nil)
 	r := report{leaderlessInternal: names}
-	if text := r.text(terminal.Size{}); err != nil || r.isComplete() || !strings.Contains(text, "internal topics: __consumer_offsets-1. ") {
+	if text := r.text(output.Size{}); err != nil || r.isComplete() || !strings.Contains(text, "internal topics: __consumer_offsets-1. ") {
 		t.Errorf("got %v and\n%s", err, text)
 	}
 	if names, err := leaderlessInternal(t.Context(), fixedBroker{resp}, new(int32(1))); len(names) > 0 || err != nil {
@@ -68,14 +68,14 @@ func TestLostQuorum(t *testing.T) {
 			t.Errorf("in sync %t: got node %d and %t", inSync, node, found)
 		}
 	}
-	if text := (report{noQuorum: true}).text(terminal.Size{}); !strings.Contains(text, "lost their quorum") {
+	if text := (report{noQuorum: true}).text(output.Size{}); !strings.Contains(text, "lost their quorum") {
 		t.Errorf("got %s", text)
 	}
 }
 
 func TestEveryReassignmentSaysOnce(t *testing.T) {
-	reassignments := slices.DeleteFunc(reportOfAll().steps(), func(s next.Step) bool { return !strings.Contains(s.Command, "--execute") })
-	if len(reassignments) != 3 || slices.ContainsFunc(reassignments, func(s next.Step) bool { return !strings.Contains(s.Text, "ONLY ONCE") }) {
+	reassignments := slices.DeleteFunc(reportOfAll().steps(), func(s shell.Step) bool { return !strings.Contains(s.Command, "--execute") })
+	if len(reassignments) != 3 || slices.ContainsFunc(reassignments, func(s shell.Step) bool { return !strings.Contains(s.Text, "ONLY ONCE") }) {
 		t.Errorf("got %+v", reassignments)
 	}
 }

@@ -14,7 +14,6 @@ import (
 	"strings"
 	"testing"
 
-	"tiergate/cmd/tiergate/next"
 	"tiergate/cmd/tiergate/shell"
 	"tiergate/upstream/survey"
 )
@@ -64,7 +63,7 @@ func TestCommandsInTheWrongPlace(t *testing.T) {
 		if run(t, s.Command, right, "") == "" {
 			t.Errorf("%s\ndoes nothing in the right cluster", s.Command)
 		}
-		if s.Do == next.Wait {
+		if s.Do == shell.Wait {
 			continue // It changes nothing.
 		}
 		guarded++
@@ -112,7 +111,7 @@ func TestCommandsForManyPartitions(t *testing.T) {
 		}
 	}
 	steps := reportWith(partitions...).steps()
-	longest := slices.MaxFunc(steps, func(a, b next.Step) int { return len(a.Command) - len(b.Command) })
+	longest := slices.MaxFunc(steps, func(a, b shell.Step) int { return len(a.Command) - len(b.Command) })
 	if got := outline(steps); len(longest.Command) >= 128<<10 || strings.Count(got, `"offset"`) != 1000 || strings.Count(got, `"replicas"`) != 1000 {
 		t.Errorf("the longest command has %d bytes, and the steps are\n%.2000s", len(longest.Command), got)
 	}

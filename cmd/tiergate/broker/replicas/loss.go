@@ -6,7 +6,7 @@ package replicas
 import (
 	"fmt"
 
-	"tiergate/cmd/tiergate/next"
+	"tiergate/cmd/tiergate/shell"
 	"tiergate/codec"
 	"tiergate/upstream/survey"
 )
@@ -37,7 +37,7 @@ func (r report) lostUploads() (lines []string) {
 }
 
 // restores bring back the remote segments that a short leader hides.
-func (r report) restores() []next.Step {
+func (r report) restores() []shell.Step {
 	var nodes []int32
 	for _, p := range r.partitionsWith(row.needsRestore) {
 		for _, replica := range p.Replicas {
@@ -47,18 +47,18 @@ func (r report) restores() []next.Step {
 	if len(nodes) == 0 {
 		return nil
 	}
-	nodes = next.SortedNodes(nodes)
+	nodes = shell.SortedNodes(nodes)
 	stop := fmt.Sprintf("To bring the old records back, stop the producers, and then the brokers with these node ids: %s. "+
 		"A restore needs the controllers' quorum, and a running broker that has %s. "+
 		"If you give the records up instead, skip this step and the next. Consumers that read from remote storage can then get "+
-		"the rest of one old segment IN PLACE OF THE FIRST NEW RECORDS.", next.NodeList(nodes), codec.RemoteLogMetadata)
+		"the rest of one old segment IN PLACE OF THE FIRST NEW RECORDS.", shell.NodeList(nodes), codec.RemoteLogMetadata)
 	const prepare = `Run "tiergate prepare" with --restore on each of these brokers, and do what it prints.`
-	return []next.Step{{Do: next.Stop, Nodes: nodes, Text: stop}, {Do: next.Prepare, Nodes: nodes, Flags: []string{"--restore"}, Text: prepare}}
+	return []shell.Step{{Do: shell.Stop, Nodes: nodes, Text: stop}, {Do: shell.Prepare, Nodes: nodes, Flags: []string{"--restore"}, Text: prepare}}
 }
 
 // lastRestarts make truncated replicas forget the old end of the remote log. They must come after the other repairs,
 // because a restart lets other replicas lead.
-func (r report) lastRestarts() []next.Step {
+func (r report) lastRestarts() []shell.Step {
 	var nodes []int32
 	for _, p := range r.partitionsWith(row.needsRestarts) {
 		nodes = append(nodes, p.Lost.MayBeStale...)
@@ -66,24 +66,24 @@ func (r report) lastRestarts() []next.Step {
 	if len(nodes) == 0 {
 		return nil
 	}
-	nodes = next.SortedNodes(nodes)
+	nodes = shell.SortedNodes(nodes)
 	text := fmt.Sprintf("A replica that had the lost offsets still counts them as uploaded, and can delete new records before their upload. "+
 		"After all other repairs, and before the producers start, restart the brokers with these node ids: %s. "+
 		"IF ONE OF THEM IS STOPPED, DO NOT START IT before you have saved its records, because the start can truncate its log: see docs/early-start.md. "+
 		"The list includes a leader that you have just elected. "+
 		"Restart one at a time, wait until it is in sync, and run this command again at the end. "+
-		"ONCE IS ENOUGH. Kafka does not show which replicas are affected, so this step stays until new records are uploaded.", next.NodeList(nodes))
-	return []next.Step{{Do: next.RestartOnce, Nodes: nodes, Text: text}}
+		"ONCE IS ENOUGH. Kafka does not show which replicas are affected, so this step stays until new records are uploaded.", shell.NodeList(nodes))
+	return []shell.Step{{Do: shell.RestartOnce, Nodes: nodes, Text: text}}
 }
 
 // leftoverSteps has no command. The repair deletes all records, and only the leader's log tells its case from those that
 // the restarts cure.
-func (r report) leftoverSteps() []next.Step {
+func (r report) leftoverSteps() []shell.Step {
 	topics := topicsOf(r.partitionsWith(row.mayHaveLeftover))
 	if len(topics) == 0 {
 		return nil
 	}
 	const text = `If replicas stay unknown after these restarts, search their leader's log for "Cannot increment the log start offset", ` +
 		`and see "A leftover remote segment" in docs/early-start.md.`
-	return []next.Step{{Do: next.Fix, Text: text, Topics: topics}}
+	return []shell.Step{{Do: shell.Fix, Text: text, Topics: topics}}
 }

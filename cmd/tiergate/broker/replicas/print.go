@@ -12,14 +12,14 @@ import (
 	"strconv"
 	"strings"
 
-	"tiergate/cmd/tiergate/next"
-	"tiergate/cmd/tiergate/terminal"
+	"tiergate/cmd/tiergate/shell"
+	"tiergate/internal/output"
 	"tiergate/internal/program"
 	"tiergate/upstream/survey"
 )
 
 // text returns the problems, what to do, the table and a summary.
-func (r report) text(size terminal.Size) string {
+func (r report) text(size output.Size) string {
 	if len(r.rows) == 0 {
 		return r.advice(size) + size.Wrap(r.summary())
 	}
@@ -27,7 +27,7 @@ func (r report) text(size terminal.Size) string {
 }
 
 // footer ends with the summary.
-func (r report) footer(size terminal.Size) string {
+func (r report) footer(size output.Size) string {
 	if scope := r.scope(); scope != "" {
 		return size.Wrap(scope) + size.Wrap(r.summary())
 	}
@@ -35,14 +35,14 @@ func (r report) footer(size terminal.Size) string {
 }
 
 // screen returns a heading, the summary, and as many replicas as fit.
-func (r report) screen(head string, size terminal.Size) string {
+func (r report) screen(head string, size output.Size) string {
 	head += r.footer(size) + "\n"
 	r.rows = r.rows[:min(len(r.rows), max(size.Room(head)-1, 1))]
 	return head + r.table(size)
 }
 
-func (r report) table(size terminal.Size) string {
-	table := terminal.Table{
+func (r report) table(size output.Size) string {
+	table := output.Table{
 		Lines:   [][]string{{"TOPIC", "PARTITION", "REPLICA", "ROLE", "IN SYNC", "STATE", "LOG START", "LOCAL START", "END", "RECORDS BEHIND"}},
 		Numbers: 1, Spare: []int{8, 6, 3, 7},
 	}
@@ -160,7 +160,7 @@ type replicaJSON struct {
 	GapStart    *int64        `json:"gap_start,omitempty"`
 	GapEnd      *int64        `json:"gap_end,omitempty"`
 	// Next has all steps, and only the first line has it. A line of their own would be taken for a replica.
-	Next []next.Step `json:"next,omitempty"`
+	Next []shell.Step `json:"next,omitempty"`
 }
 
 type repairJSON struct {

@@ -11,9 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"tiergate/cmd/tiergate/terminal"
 	"tiergate/codec"
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 	"tiergate/upstream/survey"
 )
 
@@ -28,7 +27,7 @@ func showProgress(ctx context.Context, w io.Writer) (update func(survey.Progress
 	ctx, cancel := context.WithCancel(ctx)
 	began := time.Now()
 	printer.Go(func() {
-		_ = terminal.Watch(ctx, progressEvery, func() error {
+		_ = output.Watch(ctx, progressEvery, func() error {
 			if p := latest.Load(); p != nil && time.Since(began) >= progressEvery {
 				fmt.Fprintln(w, progressText(*p))
 			}
@@ -43,7 +42,7 @@ func showProgress(ctx context.Context, w io.Writer) (update func(survey.Progress
 }
 
 func progressText(p survey.Progress) string {
-	done, total := number.Grouped(p.Done), number.Grouped(p.Total)
+	done, total := output.Grouped(p.Done), output.Grouped(p.Total)
 	if p.Step == survey.ReadingMetadata {
 		return fmt.Sprintf("Reading %s: %s of %s records.", codec.RemoteLogMetadata, done, total)
 	}

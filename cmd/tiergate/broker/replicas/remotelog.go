@@ -14,7 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"tiergate/cmd/tiergate/next"
+	"tiergate/cmd/tiergate/shell"
 	"tiergate/codec"
 	"tiergate/internal/program"
 	"tiergate/upstream/remotemetadata"
@@ -90,26 +90,26 @@ func (r row) olderHistory() string {
 	return text
 }
 
-func (r report) saveLostOffsets() []next.Step {
+func (r report) saveLostOffsets() []shell.Step {
 	topics := topicsOf(r.partitionsWith(row.hasLocalCopy))
 	if len(topics) == 0 {
 		return nil
 	}
 	const text = "If you need the lost offsets that are still on a disk, save them now. Let the consumers finish, or copy the records to " +
 		"another topic and verify the copy. You can also leave copying disabled until retention has passed them, and enable it then."
-	return []next.Step{{Do: next.Save, Text: text, Topics: topics}}
+	return []shell.Step{{Do: shell.Save, Text: text, Topics: topics}}
 }
 
 // deletions give up the offsets that remote storage has lost.
-func (r report) deletions() []next.Step {
+func (r report) deletions() []shell.Step {
 	certain := r.partitionsWith(func(one row) bool { return one.lacksSegments() && one.of.DeletedEndIsCertain() })
 	const text = "Move each log start past the lost offsets, so that reads from the log start no longer depend on them. " +
 		"This DELETES THOSE OFFSETS FROM EVERY DISK, and keeps all later ones:"
-	return append(next.Step{Do: next.Delete, Text: text}.WithCommands(r.tools.deleteRecords(certain)), r.enableCopying()...)
+	return append(shell.Step{Do: shell.Delete, Text: text}.WithCommands(r.tools.deleteRecords(certain)), r.enableCopying()...)
 }
 
 // gapSteps has no command, because a higher log start would also delete records that can be read.
-func (r report) gapSteps() []next.Step {
+func (r report) gapSteps() []shell.Step {
 	topics := topicsOf(r.partitionsWith(row.hasGap))
 	if len(topics) == 0 {
 		return nil
@@ -117,20 +117,20 @@ func (r report) gapSteps() []next.Step {
 	const text = "Where the lost offsets are a gap inside the remote log, move the consumers that reach the gap past it. " +
 		"The finding stays until retention has passed the gap. To end it earlier, delete the records up to the gap's end, " +
 		"which deletes all older records too."
-	return []next.Step{{Do: next.Fix, Text: text, Topics: topics}}
+	return []shell.Step{{Do: shell.Fix, Text: text, Topics: topics}}
 }
 
 // staleRestarts make brokers forget an end of the remote log that belongs to a truncated history.
-func (r report) staleRestarts() (steps []next.Step) {
+func (r report) staleRestarts() (steps []shell.Step) {
 	var nodes []int32
 	for _, one := range r.rows {
 		if one.isStale() {
 			nodes = append(nodes, one.Node)
 		}
 	}
-	for _, node := range next.SortedNodes(nodes) {
+	for _, node := range shell.SortedNodes(nodes) {
 		text := fmt.Sprintf("Restart the broker of node %d, and wait until it is in sync.", node)
-		steps = append(steps, next.Step{Do: next.Restart, Nodes: []int32{node}, Text: text})
+		steps = append(steps, shell.Step{Do: shell.Restart, Nodes: []int32{node}, Text: text})
 	}
 	return steps
 }

@@ -6,20 +6,20 @@ package replicas
 import (
 	"slices"
 
-	"tiergate/cmd/tiergate/next"
+	"tiergate/cmd/tiergate/shell"
 	"tiergate/upstream/survey"
 )
 
-func (r report) elections() []next.Step {
+func (r report) elections() []shell.Step {
 	partitions := slices.DeleteFunc(r.partitionsWith(row.lacksLeader), func(p *survey.Partition) bool {
 		verdict, _ := p.Election()
 		return verdict != survey.ElectionSafe
 	})
 	const text = "Run a preferred election. It chooses only among the replicas that Kafka knows to be complete:"
-	return next.Step{Do: next.Run, Text: text}.WithCommands(r.tools.elect(partitions))
+	return shell.Step{Do: shell.Run, Text: text}.WithCommands(r.tools.elect(partitions))
 }
 
-func (r report) rebuilds() []next.Step {
+func (r report) rebuilds() []shell.Step {
 	var without, restored []move
 	for _, p := range r.partitionsWith(row.NeedsRebuild) {
 		if repair, ok := p.Repair(); ok {
@@ -27,15 +27,15 @@ func (r report) rebuilds() []next.Step {
 			restored = append(restored, move{p, repair.Restored})
 		}
 	}
-	remove := next.Step{Do: next.Run, Text: "Remove the affected replicas, and those that are not in sync. Their brokers delete their logs. " +
+	remove := shell.Step{Do: shell.Run, Text: "Remove the affected replicas, and those that are not in sync. Their brokers delete their logs. " +
 		"Writes with acks=all fail if fewer than min.insync.replicas remain; to avoid that, add another replica first. " +
 		"RUN THIS ONLY ONCE: after the repair or another reassignment, it would remove healthy replicas:"}
-	removed := next.Step{Do: next.Wait, Text: "Repeat this until the reassignment is completed. " +
+	removed := shell.Step{Do: shell.Wait, Text: "Repeat this until the reassignment is completed. " +
 		"Until then, do not restart the leaders of these partitions or elect others:"}
-	add := next.Step{Do: next.Run, Text: "When remote storage works, add the replicas again. They come last in the list, so that none is the " +
+	add := shell.Step{Do: shell.Run, Text: "When remote storage works, add the replicas again. They come last in the list, so that none is the " +
 		"preferred leader. Once the check shows them as intact, you can restore the old order. " +
 		"RUN THIS ONLY ONCE too, because it would undo a later reassignment:"}
-	added := next.Step{Do: next.Wait, Text: "Repeat this until the reassignment is completed, which means that the replicas are in sync:"}
+	added := shell.Step{Do: shell.Wait, Text: "Repeat this until the reassignment is completed, which means that the replicas are in sync:"}
 	return slices.Concat(
 		remove.WithCommands(r.tools.reassign(without)), removed.WithCommands(r.tools.verify(without)),
 		add.WithCommands(r.tools.reassign(restored)), added.WithCommands(r.tools.verify(restored)))
@@ -50,7 +50,7 @@ func (r row) regainsMetadata() bool {
 	return ok
 }
 
-func (r report) saveWithoutMetadata() []next.Step {
+func (r report) saveWithoutMetadata() []shell.Step {
 	topics := topicsOf(r.partitionsWith(row.lacksMetadata))
 	if len(topics) == 0 {
 		return nil
@@ -58,20 +58,20 @@ func (r report) saveWithoutMetadata() []next.Step {
 	const text = "If a replica without metadata cannot be rebuilt, or its partition has uploaded a segment since the loss, " +
 		"copy the older records to another topic before any restart or election. " +
 		"A new leader deletes all records below the first segment that has metadata."
-	return []next.Step{{Do: next.Save, Text: text, Topics: topics}}
+	return []shell.Step{{Do: shell.Save, Text: text, Topics: topics}}
 }
 
 // metadataRestarts names no nodes, because Kafka does not show which brokers have the lost metadata in memory.
-func (r report) metadataRestarts() []next.Step {
+func (r report) metadataRestarts() []shell.Step {
 	if !slices.ContainsFunc(r.rows, row.regainsMetadata) {
 		return nil
 	}
 	const text = "Restart, one at a time, the brokers that have been running since before the metadata was lost. " +
 		"The leaders then upload their logs again."
-	return []next.Step{{Do: next.Fix, Text: text}}
+	return []shell.Step{{Do: shell.Fix, Text: text}}
 }
 
-func (r report) aborts() []next.Step {
+func (r report) aborts() []shell.Step {
 	var commands []string
 	seen := map[*survey.Partition]bool{}
 	for _, one := range r.rows {
@@ -82,10 +82,10 @@ func (r report) aborts() []next.Step {
 	}
 	const text = "Kafka's tools can end a hanging transaction only by aborting it. That hides its records from read_committed consumers, " +
 		"also if it had been committed. If you need those records, read them with read_uncommitted. To abort:"
-	return next.Step{Do: next.Delete, Text: text}.WithCommands(commands)
+	return shell.Step{Do: shell.Delete, Text: text}.WithCommands(commands)
 }
 
-func (r report) demotions() []next.Step {
+func (r report) demotions() []shell.Step {
 	var moves []move
 	demoted := false
 	for _, p := range r.partitionsWith(func(one row) bool { return one.Reason == survey.DeliversAborted }) {
@@ -97,16 +97,16 @@ func (r report) demotions() []next.Step {
 			moves = append(moves, move{p, order})
 		}
 	}
-	wait := next.Step{Do: next.Wait, Text: "The replicas that deliver aborted records are intact again once the new leader has uploaded the " +
+	wait := shell.Step{Do: shell.Wait, Text: "The replicas that deliver aborted records are intact again once the new leader has uploaded the " +
 		"segment with the abort, which is usually its next upload. Until then, do not restart that leader or rebuild another replica."}
 	switch {
 	case len(moves) > 0:
-		demote := next.Step{Do: next.Run, Text: "To keep aborted records hidden, let other replicas lead. " +
+		demote := shell.Step{Do: shell.Run, Text: "To keep aborted records hidden, let other replicas lead. " +
 			"RUN THIS ONLY ONCE, because it would undo a later reassignment:"}
 		return append(demote.WithCommands(r.tools.reorderAndElect(moves)), wait)
 	case demoted:
 		wait.Text = "The aborted records are hidden, because other replicas lead already. That need not keep the producers stopped. " + wait.Text
-		return []next.Step{wait}
+		return []shell.Step{wait}
 	}
 	return nil
 }

@@ -19,7 +19,7 @@ import (
 	"tiergate/cmd/tiergate/inspect/bootstrap"
 	"tiergate/cmd/tiergate/inspect/offsets"
 	"tiergate/cmd/tiergate/shell"
-	"tiergate/cmd/tiergate/terminal"
+	"tiergate/internal/output"
 	"tiergate/internal/program"
 	"tiergate/upstream/login"
 	"tiergate/upstream/survey"
@@ -122,7 +122,7 @@ func (c *Options) List(ctx context.Context, software string, out, stderr io.Writ
 	case c.JSON:
 		err = found.printJSON(out, stderr)
 	default:
-		_, err = io.WriteString(out, found.text(terminal.SizeOf(out)))
+		_, err = io.WriteString(out, found.text(output.SizeOf(out)))
 	}
 	if err == nil && !found.isComplete() {
 		return &program.Exit{Code: program.ExitIncomplete}

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"tiergate/cmd/tiergate/next"
+	"tiergate/cmd/tiergate/shell"
 	"tiergate/upstream/survey"
 )
 
@@ -30,7 +30,7 @@ func keysOf(settings []setting) (keys []string) {
 }
 
 // keep returns a step for each topic. One command has all settings, so that Kafka applies all of them or none.
-func (r report) keep(text string, partitions []*survey.Partition, settings ...setting) (steps []next.Step) {
+func (r report) keep(text string, partitions []*survey.Partition, settings ...setting) (steps []shell.Step) {
 	var pairs []string
 	for _, s := range settings {
 		pairs = append(pairs, s.key+"="+s.value)
@@ -38,7 +38,7 @@ func (r report) keep(text string, partitions []*survey.Partition, settings ...se
 	for _, ofTopic := range byTopic(partitions) {
 		topic := ofTopic[0].Topic
 		command := r.tools.OnTopic(topic, ofTopic[0].TopicID, r.tools.SetConfig(topic, strings.Join(pairs, ",")))
-		steps = append(steps, next.Step{Do: next.Keep, Text: text, Topics: []string{topic}, Configs: keysOf(settings), Command: command})
+		steps = append(steps, shell.Step{Do: shell.Keep, Text: text, Topics: []string{topic}, Configs: keysOf(settings), Command: command})
 	}
 	return steps
 }
@@ -54,7 +54,7 @@ func (r report) exposedToStops() []*survey.Partition {
 	return r.partitionsWith(func(one row) bool { return one.of.MayElectUncleanly })
 }
 
-func (r report) keepElectionsClean() []next.Step {
+func (r report) keepElectionsClean() []shell.Step {
 	exposed := r.exposedToStops()
 	if len(exposed) == 0 {
 		return nil
@@ -64,18 +64,18 @@ func (r report) keepElectionsClean() []next.Step {
 	return r.keep(text, exposed, setting{survey.UncleanElections, "false"})
 }
 
-func (r report) undoElections() []next.Step {
+func (r report) undoElections() []shell.Step {
 	topics := topicsOf(r.exposedToStops())
 	if len(topics) == 0 {
 		return nil
 	}
 	text := "After the last restart, put back the value of " + survey.UncleanElections + " that you have noted."
-	return []next.Step{{Do: next.Undo, Text: text, Topics: topics, Configs: []string{survey.UncleanElections}}}
+	return []shell.Step{{Do: shell.Undo, Text: text, Topics: topics, Configs: []string{survey.UncleanElections}}}
 }
 
 // keepLostOffsets disables copying, because each new leader that copies moves the log start to the first remote segment.
 // Kafka allows that setting only if the local retention is the total one. Source: RemoteLogManager.findLogStartOffset.
-func (r report) keepLostOffsets() []next.Step {
+func (r report) keepLostOffsets() []shell.Step {
 	copying := r.partitionsWith(func(one row) bool { return one.hasLocalCopy() && !one.of.CopyDisabled })
 	const text = "Keep the lost offsets on the disks, also through restarts and elections. Note the topics' local retention first. " +
 		"This deletes nothing, but it stops the topics' uploads, so watch the free disk space:"
@@ -83,7 +83,7 @@ func (r report) keepLostOffsets() []next.Step {
 }
 
 // enableCopying counts as a deletion, since it ends the protection of keepLostOffsets.
-func (r report) enableCopying() (steps []next.Step) {
+func (r report) enableCopying() (steps []shell.Step) {
 	text := "When you no longer need the lost offsets, enable copying again, unless you had disabled it for another reason. " +
 		"The brokers CAN THEN DELETE the lost offsets that are still on a disk, in every partition of the topic:"
 	if r.node != nil {
@@ -97,19 +97,19 @@ func (r report) enableCopying() (steps []next.Step) {
 	for _, ofTopic := range byTopic(disabled) {
 		p := ofTopic[0]
 		command := r.tools.OnTopic(p.Topic, p.TopicID, r.tools.SetConfig(p.Topic, survey.CopyDisable+"=false"))
-		steps = append(steps, next.Step{Do: next.Delete, Text: text, Topics: []string{p.Topic}, Configs: []string{survey.CopyDisable}, Command: command})
+		steps = append(steps, shell.Step{Do: shell.Delete, Text: text, Topics: []string{p.Topic}, Configs: []string{survey.CopyDisable}, Command: command})
 	}
 	return steps
 }
 
-func (r report) keepWithoutMetadata() []next.Step {
+func (r report) keepWithoutMetadata() []shell.Step {
 	const text = "Brokers that still have the lost metadata in memory go on deleting local segments, which may be the last " +
 		"copies that can be read. Note the topics' local retention, turn it off, and watch the free disk space:"
 	return r.keep(text, r.partitionsWith(row.lacksMetadata), keepAllLocal()...)
 }
 
 // undoRetention leaves out a topic whose metadata is lost for good, because its disks keep the only copy that can be read.
-func (r report) undoRetention() []next.Step {
+func (r report) undoRetention() []shell.Step {
 	stillLost := topicsOf(r.partitionsWith(func(one row) bool { return one.lacksMetadata() && !one.regainsMetadata() }))
 	topics := topicsOf(r.partitionsWith(func(one row) bool { return one.hasLocalCopy() || one.regainsMetadata() }))
 	topics = slices.DeleteFunc(topics, func(topic string) bool { return slices.Contains(stillLost, topic) })
@@ -117,5 +117,5 @@ func (r report) undoRetention() []next.Step {
 		return nil
 	}
 	text := fmt.Sprintf("When the steps above are done and uploads work, put back the local retention of %s.", strings.Join(topics, ", "))
-	return []next.Step{{Do: next.Undo, Text: text, Topics: topics, Configs: keysOf(keepAllLocal())}}
+	return []shell.Step{{Do: shell.Undo, Text: text, Topics: topics, Configs: keysOf(keepAllLocal())}}
 }

@@ -6,8 +6,8 @@ package replicas
 import (
 	"slices"
 
-	"tiergate/cmd/tiergate/next"
-	"tiergate/cmd/tiergate/terminal"
+	"tiergate/cmd/tiergate/shell"
+	"tiergate/internal/output"
 	"tiergate/upstream/survey"
 )
 
@@ -16,7 +16,7 @@ import (
 //   - Every election, stop and reassignment can make a new leader, which can delete records. So keeping and saving come first.
 //   - Records are given up only after all repairs that lose none.
 //   - A restart could let a damaged replica lead, so the rebuilds come before the restarts.
-func (r report) steps() []next.Step {
+func (r report) steps() []shell.Step {
 	repairs := slices.Concat(
 		r.keepElectionsClean(), r.keepLostOffsets(), r.keepWithoutMetadata(),
 		r.saveLostOffsets(), r.saveWithoutMetadata(),
@@ -29,19 +29,19 @@ func (r report) steps() []next.Step {
 	return slices.Concat(repairs, r.lastRestarts(), r.leftoverSteps(), r.undoElections())
 }
 
-func (r report) again() next.Step {
+func (r report) again() shell.Step {
 	text := "Run this command again, and do the new steps that it prints."
 	if slices.ContainsFunc(r.rows, func(one row) bool { return one.lacksSegments() || one.isStale() }) {
 		text += " If a broker has led with an empty or short log, keep the producers stopped until these problems are gone."
 	}
-	return next.Step{Do: next.Again, Text: text}
+	return shell.Step{Do: shell.Again, Text: text}
 }
 
-func stepsText(steps []next.Step, size terminal.Size) string {
+func stepsText(steps []shell.Step, size output.Size) string {
 	if len(steps) == 0 {
 		return ""
 	}
-	return next.Printer{Size: size}.Text(steps) + "\n"
+	return shell.Printer{Size: size}.Text(steps) + "\n"
 }
 
 // partitionsWith returns each partition that has such a row, once.

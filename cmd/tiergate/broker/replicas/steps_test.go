@@ -14,9 +14,8 @@ import (
 	"strings"
 	"testing"
 
-	"tiergate/cmd/tiergate/next"
 	"tiergate/cmd/tiergate/shell"
-	"tiergate/cmd/tiergate/terminal"
+	"tiergate/internal/output"
 	"tiergate/upstream/survey"
 )
 
@@ -72,11 +71,11 @@ var essentials = regexp.MustCompile(`kafka-(leader-election|delete-records|trans
 	`[a-z.]+=(true|false|-2)|"replicas":[^}]*|"offset":\d+`)
 
 // outline returns what each step does, without its text.
-func outline(steps []next.Step) string {
+func outline(steps []shell.Step) string {
 	var lines []string
 	for _, s := range steps {
 		words := slices.Concat([]string{string(s.Do)}, s.Topics, s.Flags, essentials.FindAllString(s.Command, -1))
-		if s.Do == next.Undo {
+		if s.Do == shell.Undo {
 			words = append(words, s.Configs...)
 		}
 		if len(s.Nodes) > 0 {
@@ -142,7 +141,7 @@ func TestStepsForDeletedSegments(t *testing.T) {
 		if got := outline(r.steps()); got != c.want {
 			t.Errorf("%s: got\n%s\nwant\n%s", name, got, c.want)
 		}
-		if text := r.text(terminal.Size{}); !strings.Contains(text, "remote.log.delete.on.disable=true") {
+		if text := r.text(output.Size{}); !strings.Contains(text, "remote.log.delete.on.disable=true") {
 			t.Errorf("%s: the text does not name that cause:\n%s", name, text)
 		}
 	}
@@ -164,7 +163,7 @@ func TestTextAndJSONHaveTheSameSteps(t *testing.T) {
 	if err := r.printJSON(&out, io.Discard); err != nil {
 		t.Fatal(err)
 	}
-	var steps []next.Step
+	var steps []shell.Step
 	lines := 0
 	for line := range strings.Lines(out.String()) {
 		var got replicaJSON
@@ -178,7 +177,7 @@ func TestTextAndJSONHaveTheSameSteps(t *testing.T) {
 		t.Errorf("got %d lines with the steps\n%s", lines, outline(steps))
 	}
 
-	text := r.text(terminal.Size{})
+	text := r.text(output.Size{})
 	rest, number := text, 0
 	for i, s := range steps {
 		want := ""

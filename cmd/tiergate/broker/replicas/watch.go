@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"tiergate/cmd/tiergate/inspect/bootstrap"
-	"tiergate/cmd/tiergate/terminal"
+	"tiergate/internal/output"
 	"tiergate/upstream/survey"
 )
 
@@ -21,7 +21,7 @@ const recheckEvery = 5 * time.Minute
 func (c *Options) watch(ctx context.Context, client *bootstrap.Client, w, stderr io.Writer) error {
 	var earlier []*survey.Partition
 	var checked time.Time
-	return terminal.Watch(ctx, c.Every, func() error {
+	return output.Watch(ctx, c.Every, func() error {
 		if len(earlier) == 0 || time.Since(checked) >= recheckEvery {
 			earlier = nil
 			checked = time.Now()
@@ -31,7 +31,7 @@ func (c *Options) watch(ctx context.Context, client *bootstrap.Client, w, stderr
 			earlier = found.partitions
 			found.checkedAt = checked
 		}
-		size := terminal.SizeOf(w)
+		size := output.SizeOf(w)
 		switch {
 		case ctx.Err() != nil:
 			return nil
@@ -40,9 +40,9 @@ func (c *Options) watch(ctx context.Context, client *bootstrap.Client, w, stderr
 		case c.JSON:
 			err = found.printJSON(w, stderr)
 		case err != nil:
-			_, err = fmt.Fprint(w, size.Clear()+size.Wrap(terminal.WatchHead(c.Every)+err.Error()))
+			_, err = fmt.Fprint(w, size.Clear()+size.Wrap(output.WatchHead(c.Every)+err.Error()))
 		default:
-			_, err = fmt.Fprint(w, size.Clear()+found.screen(size.Wrap(terminal.WatchHead(c.Every)), size))
+			_, err = fmt.Fprint(w, size.Clear()+found.screen(size.Wrap(output.WatchHead(c.Every)), size))
 		}
 		return err
 	})

@@ -31,7 +31,6 @@ import (
 	"tiergate/internal/input/tlsgroup"
 	"tiergate/internal/program"
 	"tiergate/internal/tcp"
-	"tiergate/upstream/firstbyte"
 	"tiergate/upstream/login"
 	"tiergate/upstream/login/lockout"
 	"tiergate/upstream/lookup"
@@ -143,7 +142,7 @@ func (c *Client) dial(ctx context.Context, network, address string) (net.Conn, e
 	if err != nil {
 		return nil, err
 	}
-	return firstbyte.Watch(ctx, conn), nil
+	return lookup.WatchFetches(ctx, conn), nil
 }
 
 // dialTCP follows --connect-to, and treats a forwarder without a broker like a port that refuses.

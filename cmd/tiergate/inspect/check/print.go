@@ -12,18 +12,18 @@ import (
 	"strings"
 
 	"tiergate/cmd/tiergate/server/listeners"
-	"tiergate/cmd/tiergate/terminal"
 	"tiergate/config"
+	"tiergate/internal/output"
 	"tiergate/internal/program"
 )
 
 // Print writes the report for people: all of it, or what fits if w is a terminal.
 func (f Report) Print(w io.Writer) error {
-	_, err := io.WriteString(w, f.text(terminal.SizeOf(w)))
+	_, err := io.WriteString(w, f.text(output.SizeOf(w)))
 	return err
 }
 
-func (f Report) text(size terminal.Size) string {
+func (f Report) text(size output.Size) string {
 	if len(f.Clusters) == 0 {
 		return size.Wrap(strings.TrimPrefix(f.verdict(), "\n"))
 	}
@@ -37,7 +37,7 @@ func (f Report) text(size terminal.Size) string {
 		_ = listeners.PrintMap(&tables, f.addresses()) // writing to a builder cannot fail
 		fmt.Fprintf(&tables, "\nReplication:\n\n%s\n\n", strings.Join(f.each(Cluster.replicaLines), "\n"))
 	}
-	table, _ := terminal.Size{}.Fit(f.brokerTable(f.brokers()))
+	table, _ := output.Size{}.Fit(f.brokerTable(f.brokers()))
 	tables.WriteString(heading + "\n" + table)
 	if !size.Fits(tables.String()) {
 		return f.summary(size)
@@ -52,7 +52,7 @@ const (
 )
 
 // summary is for a small terminal. It leaves out columns and healthy brokers, never a problem or a note.
-func (f Report) summary(size terminal.Size) string {
+func (f Report) summary(size output.Size) string {
 	var above, below string
 	for _, r := range f.addresses() {
 		if r.Serves == "bootstrap" {
@@ -131,7 +131,7 @@ func (f Report) brokers() []namedBroker {
 	return all
 }
 
-func (f Report) brokerTable(brokers []namedBroker) terminal.Table {
+func (f Report) brokerTable(brokers []namedBroker) output.Table {
 	lines := [][]string{{"CLUSTER", "NODE", "BROKER", "ADVERTISED AS", "KAFKA", "LISTOFFSETS", "TIERED STORAGE", "-6", "WHY"}}
 	for _, b := range brokers {
 		if b.faulty() {
@@ -150,7 +150,7 @@ func (f Report) brokerTable(brokers []namedBroker) terminal.Table {
 			lines[i] = lines[i][1:]
 		}
 	}
-	return terminal.Table{Lines: lines}
+	return output.Table{Lines: lines}
 }
 
 func (f Report) addresses() []listeners.Row {

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"tiergate/cmd/tiergate/terminal"
+	"tiergate/internal/output"
 	"tiergate/test/kit/fixture"
 	"tiergate/upstream"
 )
@@ -26,7 +26,7 @@ func TestCheckFitsATerminal(t *testing.T) {
 		found.nodes = append(found.nodes, b)
 	}
 	found.nodes[33].Err = errors.New("connection refused")
-	size := terminal.Size{Columns: 80, Rows: 24}
+	size := output.Size{Columns: 80, Rows: 24}
 	got := Report{Clusters: []Cluster{found}}.text(size)
 	want := regexp.MustCompile(`(?s)connect to 0.0.0.0:9192\..*-6\n33 +b-33\.orders[^\n]* unreachable\n0 .*\nand 31 more: 31 by tiergate\n.*PROBLEM: node 33\s.*refused\n\n1 problem found\.\n$`)
 	if !size.Fits(got) || size.Room(got) != 0 || !want.MatchString(got) {
@@ -40,7 +40,7 @@ func TestCheckWithoutListeners(t *testing.T) {
 	c.Listeners = nil
 	found := Cluster{cfg: c, NamedCluster: c.All()[0], nodes: []upstream.Capability{broker(0, 10), broker(1, 10)}}
 	found.nodes[1].Err = errors.New("connection refused")
-	got := Report{Clusters: []Cluster{found}}.text(terminal.Size{})
+	got := Report{Clusters: []Cluster{found}}.text(output.Size{})
 	if !regexp.MustCompile(`(?s)^Support for .*\n0 .*by tiergate.*\n1 .*unreachable.*PROBLEM: node 1`).MatchString(got) {
 		t.Errorf("got\n%s", got)
 	}

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"tiergate/cmd/tiergate/inspect/bootstrap"
-	"tiergate/cmd/tiergate/terminal"
+	"tiergate/internal/output"
 	"tiergate/internal/program"
 	"tiergate/upstream/monitor/overdue"
 )
@@ -46,7 +46,7 @@ func (c *Options) check(ctx context.Context, client *bootstrap.Client, out, stde
 		}
 		words = stderr
 	}
-	if _, err := io.WriteString(words, rd.report(terminal.SizeOf(words), c.tools(), withCommands)); err != nil {
+	if _, err := io.WriteString(words, rd.report(output.SizeOf(words), c.tools(), withCommands)); err != nil {
 		return err
 	}
 	if code := rd.exitCode(); code != program.ExitOK {
@@ -65,7 +65,7 @@ func (c *Options) repeatUntilSettled(ctx context.Context, client *bootstrap.Clie
 	var noted time.Time
 	fullDisks := 0 // that the notes have named
 	errSettled := errors.New("settled")
-	err := terminal.Watch(ctx, c.Every, func() error {
+	err := output.Watch(ctx, c.Every, func() error {
 		table, err := c.request(ctx, client, checkRetries)
 		var waitsFor string
 		switch {

@@ -12,23 +12,23 @@ import (
 
 	"tiergate/codec"
 	"tiergate/upstream/lookup"
-	"tiergate/upstream/monitor/upload"
+	"tiergate/upstream/monitor/overdue"
 )
 
 // configs reads from one broker whether topics are tiered, once for each topic. One goroutine at a time may use it.
 type configs struct {
 	broker kmsg.Requestor
-	topics map[string]upload.Topic
+	topics map[string]overdue.Topic
 }
 
-func newConfigs(broker kmsg.Requestor) configs { return configs{broker, map[string]upload.Topic{}} }
+func newConfigs(broker kmsg.Requestor) configs { return configs{broker, map[string]overdue.Topic{}} }
 
 func (c configs) read(ctx context.Context, topics []string) {
 	const tiered, copyDisabled = "remote.storage.enable", "remote.log.copy.disable"
 	var wanted []string
 	for _, topic := range topics {
 		if codec.NeverTiered(topic) {
-			c.topics[topic] = upload.Topic{RemoteStorage: codec.RemoteStorageDisabled}
+			c.topics[topic] = overdue.Topic{RemoteStorage: codec.RemoteStorageDisabled}
 		}
 		if _, known := c.topics[topic]; !known {
 			wanted = append(wanted, topic)
@@ -38,12 +38,12 @@ func (c configs) read(ctx context.Context, topics []string) {
 	for topic, config := range all {
 		switch {
 		case errors.Is(config.Err, kerr.TopicAuthorizationFailed):
-			c.topics[topic] = upload.Topic{RemoteStorage: codec.RemoteStorageUnknown}
+			c.topics[topic] = overdue.Topic{RemoteStorage: codec.RemoteStorageUnknown}
 		case config.Err != nil:
 		case config.Values[tiered] == "true":
-			c.topics[topic] = upload.Topic{RemoteStorage: codec.RemoteStorageEnabled, CopyDisabled: config.Values[copyDisabled] == "true"}
+			c.topics[topic] = overdue.Topic{RemoteStorage: codec.RemoteStorageEnabled, CopyDisabled: config.Values[copyDisabled] == "true"}
 		default:
-			c.topics[topic] = upload.Topic{RemoteStorage: codec.RemoteStorageDisabled}
+			c.topics[topic] = overdue.Topic{RemoteStorage: codec.RemoteStorageDisabled}
 		}
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"tiergate/cmd/tiergate/next"
-	"tiergate/internal/number"
+	"tiergate/cmd/tiergate/shell"
+	"tiergate/internal/output"
 	"tiergate/internal/program"
 	"tiergate/upstream/monitor/overdue"
 )
@@ -72,7 +72,7 @@ func (d disks) nearlyFull() string {
 		case !overdue.NearlyFull(one.UsableBytes, one.TotalBytes):
 		case i < maxExamples:
 			fmt.Fprintf(&text, "A disk of node %d is nearly full: %s has %s free, of %s.\n",
-				one.Node, program.Printable(one.Path), number.Bytes(one.UsableBytes), number.Bytes(one.TotalBytes))
+				one.Node, program.Printable(one.Path), output.Bytes(one.UsableBytes), output.Bytes(one.TotalBytes))
 		default:
 			others = append(others, one.Node)
 		}
@@ -85,8 +85,8 @@ func (d disks) nearlyFull() string {
 
 // nodeList returns "node 1" or "nodes 1, 2", with each id once.
 func nodeList(nodes []int32) string {
-	if nodes = next.SortedNodes(nodes); len(nodes) == 1 {
-		return "node " + next.NodeList(nodes)
+	if nodes = shell.SortedNodes(nodes); len(nodes) == 1 {
+		return "node " + shell.NodeList(nodes)
 	}
-	return "nodes " + next.NodeList(nodes)
+	return "nodes " + shell.NodeList(nodes)
 }

@@ -15,11 +15,11 @@ import (
 
 	"tiergate/cmd/tiergate/inspect/bootstrap"
 	"tiergate/cmd/tiergate/shell"
-	"tiergate/cmd/tiergate/terminal"
 	"tiergate/internal/input/parse"
+	"tiergate/internal/output"
 	"tiergate/internal/program"
-	"tiergate/upstream/denial"
 	"tiergate/upstream/login"
+	"tiergate/upstream/lookup"
 	"tiergate/upstream/monitor/overdue"
 )
 
@@ -47,7 +47,7 @@ type Options struct {
 	login.Flags        `embed:"" group:"Connecting with TLS and SASL"`
 
 	// denied are the topics without DESCRIBE_CONFIGS.
-	denied denial.Topics
+	denied lookup.DeniedTopics
 }
 
 // budget is the value of --fetch-budget.
@@ -105,11 +105,11 @@ func (c *Options) List(ctx context.Context, software string, out, stderr io.Writ
 	case c.Watch:
 		return c.watch(ctx, client, out, stderr)
 	}
-	return c.once(ctx, client, terminal.SizeOf(out), out, stderr)
+	return c.once(ctx, client, output.SizeOf(out), out, stderr)
 }
 
 // once prints one table. A terminal also gets the verdict, which has no effect on the exit code.
-func (c *Options) once(ctx context.Context, client *bootstrap.Client, size terminal.Size, out, stderr io.Writer) error {
+func (c *Options) once(ctx context.Context, client *bootstrap.Client, size output.Size, out, stderr io.Writer) error {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout())
 	defer cancel()
 	done := program.Waiting(stderr, func() string { return fmt.Sprintf("the brokers, for up to %v (--timeout)", c.timeout()) })
@@ -130,7 +130,7 @@ func (c *Options) once(ctx context.Context, client *bootstrap.Client, size termi
 		fmt.Fprint(stderr, legend)
 	}
 	fmt.Fprint(stderr, table.notes())
-	if !c.JSON && size != (terminal.Size{}) {
+	if !c.JSON && size != (output.Size{}) {
 		rd := c.newJudge(client).addVerdicts(ctx, table, glanceTime)
 		text := "\n" + rd.report(size, c.tools(), withCommands)
 		if rd.waitsFor() != "" {

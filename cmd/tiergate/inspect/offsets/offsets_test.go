@@ -18,8 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/cmd/tiergate/inspect/bootstrap"
-	"tiergate/cmd/tiergate/terminal"
-	"tiergate/upstream/denial"
+	"tiergate/internal/output"
 	"tiergate/upstream/login"
 	"tiergate/upstream/lookup"
 	"tiergate/upstream/monitor/overdue"
@@ -54,7 +53,7 @@ func TestPrintOffsets(t *testing.T) {
 	}
 
 	var out bytes.Buffer
-	out.WriteString(table.text(table.rows, terminal.Size{}))
+	out.WriteString(table.text(table.rows, output.Size{}))
 	want := `TOPIC   PARTITION  LEADER             LOG START           LOCAL START         LATEST TIERED            PENDING UPLOAD                   END  RECORDS PENDING
 a               0       0                     0                     0                     -                         -                     0                0
 orders          2      10                     7                    20            5000000000                5000000001            5000000123              122
@@ -137,7 +136,7 @@ func TestRequestOffsets(t *testing.T) {
 	}
 	defer client.Close()
 
-	table, err := source{client, &denial.Topics{}, time.Minute}.table(t.Context(), nil, time.Second)
+	table, err := source{client, &lookup.DeniedTopics{}, time.Minute}.table(t.Context(), nil, time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -154,7 +153,7 @@ func TestRequestOffsets(t *testing.T) {
 			t.Errorf("row %d: %q, want orders %d from 0 to %s", i, r.line(), i, wantEnd)
 		}
 	}
-	table, err = source{client, &denial.Topics{}, time.Minute}.table(t.Context(), []string{"__consumer_offsets"}, time.Second)
+	table, err = source{client, &lookup.DeniedTopics{}, time.Minute}.table(t.Context(), []string{"__consumer_offsets"}, time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -197,7 +196,7 @@ func TestLeaderThatHasPaused(t *testing.T) {
 	leader := netip.MustParseAddrPort(cluster.ListenAddrs()[cluster.LeaderFor("orders", 0)])
 	client.OnBrokerConnect(kgo.BrokerMetadata{Host: leader.Addr().String(), Port: int32(leader.Port())}, 0, nil, os.ErrDeadlineExceeded)
 
-	table, err := source{client, &denial.Topics{}, time.Minute}.table(t.Context(), nil, time.Second)
+	table, err := source{client, &lookup.DeniedTopics{}, time.Minute}.table(t.Context(), nil, time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}

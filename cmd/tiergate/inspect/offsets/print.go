@@ -14,9 +14,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"tiergate/cmd/tiergate/next"
-	"tiergate/cmd/tiergate/terminal"
-	"tiergate/internal/number"
+	"tiergate/cmd/tiergate/shell"
+	"tiergate/internal/output"
 	"tiergate/upstream/monitor/overdue"
 )
 
@@ -25,25 +24,25 @@ import (
 const legend = "note: the columns from LOG START to END are offsets; RECORDS PENDING is a count.\n"
 
 // text returns the table of some rows. A narrow terminal gets headings of two lines, and then fewer columns.
-func (t *offsetTable) text(rows []*partitionRow, size terminal.Size) string {
+func (t *offsetTable) text(rows []*partitionRow, size output.Size) string {
 	header := []string{"TOPIC", "PARTITION", "LEADER"}
 	for _, c := range columns() {
 		header = append(header, c.name)
 	}
 	const leader, offsets = 2, 3 // the places of the columns
-	if size != (terminal.Size{}) {
+	if size != (output.Size{}) {
 		header[offsets+columnPendingUpload] = "PENDING FROM" // people mistake PENDING UPLOAD for a count
 	}
 	header = append(header, "RECORDS PENDING")
 	if t.watched {
 		header = append(header, "OLDEST PENDING", "BYTES PENDING", "LOCAL BYTES", "OVERDUE")
 	}
-	table := terminal.Table{Lines: [][]string{header}, Numbers: 1}
+	table := output.Table{Lines: [][]string{header}, Numbers: 1}
 	for _, r := range rows {
 		line := append(r.line(), r.age(), bytesText(r.pendingBytes), bytesText(r.localBytes), r.overdueText())
 		table.Lines = append(table.Lines, line[:len(header)])
 	}
-	if text, _ := (terminal.Size{}).Fit(table); size.Fits(text) {
+	if text, _ := (output.Size{}).Fit(table); size.Fits(text) {
 		return text
 	}
 	upper, lower := make([]string, len(header)), slices.Clone(header)
@@ -115,7 +114,7 @@ func bytesText(bytes *int64) string {
 	if bytes == nil {
 		return "unknown"
 	}
-	return number.Bytes(*bytes)
+	return output.Bytes(*bytes)
 }
 
 func dashBelowZero(n int64) string {
@@ -179,7 +178,7 @@ type partitionJSON struct {
 	Cause          overdue.Cause     `json:"cause,omitempty"`
 	Finding        string            `json:"finding,omitempty"`
 	NextStep       string            `json:"next_step,omitempty"`
-	Next           []next.Step       `json:"next,omitempty"`
+	Next           []shell.Step      `json:"next,omitempty"`
 	Errors         map[string]string `json:"errors,omitempty"`
 }
 

@@ -8,30 +8,30 @@ import (
 	"slices"
 	"strings"
 
-	"tiergate/upstream/monitor/upload"
+	"tiergate/upstream/monitor/overdue"
 )
 
 // offsets returns the offsets that decide how far the partition is uploaded. ok is false if any of them is missing.
-func (r *partitionRow) offsets() (o upload.Offsets, ok bool) {
+func (r *partitionRow) offsets() (o overdue.Offsets, ok bool) {
 	start := r.cells[columnLogStart]
 	tiered := r.cells[columnLatestTiered]
 	from := r.cells[columnPendingUpload]
 	end := r.cells[columnEnd]
 	ok = (from.state == cellReturned || from.state == cellUnknown) && end.state == cellReturned &&
 		(from.offset >= 0 || start.state == cellReturned && tiered.state == cellReturned)
-	return upload.Offsets{LogStart: start.offset, LatestTiered: tiered.offset, PendingUpload: from.offset, End: end.offset}, ok
+	return overdue.Offsets{LogStart: start.offset, LatestTiered: tiered.offset, PendingUpload: from.offset, End: end.offset}, ok
 }
 
-func (r *partitionRow) progress() upload.Progress {
+func (r *partitionRow) progress() overdue.Progress {
 	if o, ok := r.offsets(); ok {
-		return upload.Of(o, r.config).UpTo(r.logEnd)
+		return overdue.ProgressOf(o, r.config).UpTo(r.logEnd)
 	}
-	return upload.Progress{}
+	return overdue.Progress{}
 }
 
 // unknown returns why the pending records are unknown although the offsets were returned, or "".
-func (r *partitionRow) unknown() upload.Reason {
-	if why := r.progress().Unknown(); why != upload.NoOffsets {
+func (r *partitionRow) unknown() overdue.Reason {
+	if why := r.progress().Unknown(); why != overdue.ReasonNoOffsets {
 		return why
 	}
 	return ""
@@ -47,7 +47,7 @@ func (t *offsetTable) notes() string {
 	if slices.ContainsFunc(t.rows, func(r *partitionRow) bool { return r.computed }) {
 		text.WriteString(computedNote)
 	}
-	for _, why := range upload.Reasons() {
+	for _, why := range overdue.Reasons() {
 		rows := rowsWith(t.rows, func(r *partitionRow) bool { return r.unknown() == why })
 		if len(rows) == 0 {
 			continue

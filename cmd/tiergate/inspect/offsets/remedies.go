@@ -11,9 +11,8 @@ import (
 	"strconv"
 
 	"tiergate/cmd/tiergate/inspect/bootstrap"
-	"tiergate/cmd/tiergate/next"
 	"tiergate/cmd/tiergate/shell"
-	"tiergate/cmd/tiergate/terminal"
+	"tiergate/internal/output"
 	"tiergate/upstream/lookup"
 	"tiergate/upstream/monitor/overdue"
 	"tiergate/upstream/survey"
@@ -35,7 +34,7 @@ type tools struct {
 }
 
 // remedy returns the steps for rows with the same cause. They cover the first rows.
-func (t tools) remedy(rows []*partitionRow) (steps []next.Step) {
+func (t tools) remedy(rows []*partitionRow) (steps []shell.Step) {
 	switch rows[0].verdict.Cause {
 	case overdue.CopyHangs:
 		steps = t.moveLeaders(rows)
@@ -47,8 +46,8 @@ func (t tools) remedy(rows []*partitionRow) (steps []next.Step) {
 		steps = t.raiseQuota(rows)
 	case overdue.CopiesFail: // Only the leader's log says why.
 	}
-	if t.lacksLogin && slices.ContainsFunc(steps, func(s next.Step) bool { return s.Command != "" }) {
-		steps = append(steps, next.Step{Do: next.Fix, Text: "Kafka's tools need a properties file for TLS and SASL. " +
+	if t.lacksLogin && slices.ContainsFunc(steps, func(s shell.Step) bool { return s.Command != "" }) {
+		steps = append(steps, shell.Step{Do: shell.Fix, Text: "Kafka's tools need a properties file for TLS and SASL. " +
 			"If you give one to tiergate with --command-config, these commands have it too."})
 	}
 	return steps
@@ -85,7 +84,7 @@ func findSuccessors(ctx context.Context, client *bootstrap.Client, rows []*parti
 	}
 }
 
-func (t tools) moveLeaders(rows []*partitionRow) (steps []next.Step) {
+func (t tools) moveLeaders(rows []*partitionRow) (steps []shell.Step) {
 	if movable := rowsWith(rows, func(r *partitionRow) bool { return r.successor != nil }); len(movable) > 0 {
 		some := movable[:min(len(movable), maxMoves)]
 		what := "these leaders to replicas that are"
@@ -96,10 +95,10 @@ func (t tools) moveLeaders(rows []*partitionRow) (steps []next.Step) {
 			others := slices.DeleteFunc(slices.Clone(r.replicas), func(id int32) bool { return id == *r.successor })
 			return slices.Insert(others, 0, *r.successor)
 		}
-		steps = slices.Concat([]next.Step{
-			{Do: next.Run, Text: "This moves " + what + " in sync and intact. It copies no data:", Command: t.elect(some, successorFirst)},
+		steps = slices.Concat([]shell.Step{
+			{Do: shell.Run, Text: "This moves " + what + " in sync and intact. It copies no data:", Command: t.elect(some, successorFirst)},
 			{
-				Do:      next.After,
+				Do:      shell.After,
 				Text:    "After the uploads have resumed, this restores the order of the replicas, and lets the first one lead:",
 				Command: t.elect(some, func(r *partitionRow) []int32 { return r.replicas }),
 			},
@@ -112,7 +111,7 @@ func (t tools) moveLeaders(rows []*partitionRow) (steps []next.Step) {
 		}
 	}
 	if len(stuck) > 0 {
-		steps = append(steps, next.Step{Do: next.Fix, Text: "No other replica of " + terminal.Listed(stuck) + " is known to be in sync and intact. " +
+		steps = append(steps, shell.Step{Do: shell.Fix, Text: "No other replica of " + output.Listed(stuck) + " is known to be in sync and intact. " +
 			"Run tiergate replicas before you move or restart the leader."})
 	}
 	return steps
@@ -130,23 +129,23 @@ func (t tools) elect(rows []*partitionRow, order func(*partitionRow) []int32) st
 }
 
 // leftOut says if commands cover only some of the partitions.
-func leftOut(covered, all int) []next.Step {
+func leftOut(covered, all int) []shell.Step {
 	if covered == all {
 		return nil
 	}
 	text := fmt.Sprintf("These commands cover %d of the partitions. Afterwards, run tiergate again for the others.", covered)
-	return []next.Step{{Do: next.Again, Text: text}}
+	return []shell.Step{{Do: shell.Again, Text: text}}
 }
 
 // endTransactions prints an abort only for a transaction that no coordinator knows. Any other one may still be committed,
 // as by a job that is restored from its checkpoint, and the abort would then lose its records without an error.
-func (t tools) endTransactions(rows []*partitionRow) []next.Step {
+func (t tools) endTransactions(rows []*partitionRow) []shell.Step {
 	const tool = "kafka-transactions.sh"
-	known := next.Step{Do: next.Run, Text: "Do not abort a transaction that its coordinator knows, because a job that is restored can still commit it. " +
+	known := shell.Step{Do: shell.Run, Text: "Do not abort a transaction that its coordinator knows, because a job that is restored can still commit it. " +
 		"Otherwise the coordinator aborts it after its timeout. This shows the transaction and that timeout:"}
-	find := next.Step{Do: next.Run, Text: "No coordinator has shown this transaction to tiergate, " +
+	find := shell.Step{Do: shell.Run, Text: "No coordinator has shown this transaction to tiergate, " +
 		"which needs DESCRIBE on its transactional id. This shows the producer:"}
-	abort := next.Step{Do: next.Delete, Text: "Run this as a user who may describe all transactional ids. " +
+	abort := shell.Step{Do: shell.Delete, Text: "Run this as a user who may describe all transactional ids. " +
 		"It aborts the transaction only if find-hanging lists it, which takes 15 minutes without a write. " +
 		"Its records in this partition are then lost to read_committed consumers:"}
 	var describes, finds, aborts []string
@@ -171,7 +170,7 @@ func (t tools) endTransactions(rows []*partitionRow) []next.Step {
 	return slices.Concat(known.WithCommands(describes), find.WithCommands(finds), abort.WithCommands(aborts), leftOut(len(some), len(rows)))
 }
 
-func (t tools) showReplicas(rows []*partitionRow) []next.Step {
+func (t tools) showReplicas(rows []*partitionRow) []shell.Step {
 	var missing []int32
 	for _, r := range rows {
 		missing = append(missing, slices.DeleteFunc(slices.Clone(r.replicas), func(id int32) bool { return slices.Contains(r.inSync, id) })...)
@@ -180,10 +179,10 @@ func (t tools) showReplicas(rows []*partitionRow) []next.Step {
 	if len(missing) > 0 {
 		text = "The replicas that are out of sync are on " + nodeList(missing) + ". " + text
 	}
-	return []next.Step{{Do: next.Run, Text: text, Command: t.Command(shell.TopicsTool, "--describe", "--under-min-isr-partitions")}}
+	return []shell.Step{{Do: shell.Run, Text: text, Command: t.Command(shell.TopicsTool, "--describe", "--under-min-isr-partitions")}}
 }
 
-func (t tools) raiseQuota(rows []*partitionRow) []next.Step {
+func (t tools) raiseQuota(rows []*partitionRow) []shell.Step {
 	var leaders []int32
 	for _, r := range rows {
 		if !slices.Contains(leaders, r.leader) {
@@ -191,8 +190,8 @@ func (t tools) raiseQuota(rows []*partitionRow) []next.Step {
 		}
 	}
 	none := strconv.FormatInt(math.MaxInt64, 10)
-	show := next.Step{Do: next.Run, Text: "This shows the leader's quota. " + none + " means that it has none:"}
-	raise := next.Step{Do: next.Run, Text: "This lifts the quota, so uploads compete with clients for the network. " +
+	show := shell.Step{Do: shell.Run, Text: "This shows the leader's quota. " + none + " means that it has none:"}
+	raise := shell.Step{Do: shell.Run, Text: "This lifts the quota, so uploads compete with clients for the network. " +
 		"To undo it later, set the old number if the command above showed DYNAMIC_BROKER_CONFIG, " +
 		"and otherwise remove the setting with --delete-config. To set a limit, use another number:"}
 	var shows, raises []string
@@ -206,7 +205,7 @@ func (t tools) raiseQuota(rows []*partitionRow) []next.Step {
 	}
 	steps := slices.Concat(show.WithCommands(shows), raise.WithCommands(raises))
 	if len(leaders) > maxExamples {
-		steps = append(steps, next.Step{Do: next.Fix, Text: "Do the same for " + nodeList(leaders[maxExamples:]) + "."})
+		steps = append(steps, shell.Step{Do: shell.Fix, Text: "Do the same for " + nodeList(leaders[maxExamples:]) + "."})
 	}
 	return steps
 }

@@ -11,9 +11,8 @@ import (
 	"slices"
 	"strings"
 
-	"tiergate/cmd/tiergate/next"
-	"tiergate/cmd/tiergate/terminal"
-	"tiergate/internal/number"
+	"tiergate/cmd/tiergate/shell"
+	"tiergate/internal/output"
 	"tiergate/internal/program"
 	"tiergate/upstream/monitor/overdue"
 )
@@ -32,7 +31,7 @@ const (
 )
 
 // report returns the verdict: the headline, and then each group of partitions that are not simply on time.
-func (rd *round) report(size terminal.Size, kafka tools, shown detail) string {
+func (rd *round) report(size output.Size, kafka tools, shown detail) string {
 	var text strings.Builder
 	text.WriteString(size.Wrap(rd.headline() + "\n" + rd.disks.nearlyFull() + rd.hiddenText()))
 	for _, g := range rd.groups() {
@@ -42,7 +41,7 @@ func (rd *round) report(size terminal.Size, kafka tools, shown detail) string {
 		}
 		text.WriteString("\n" + size.Wrap(g.text()))
 		if shown == withCommands && g.needsAction {
-			text.WriteString(next.Printer{Size: size}.Text(kafka.remedy(g.rows)))
+			text.WriteString(shell.Printer{Size: size}.Text(kafka.remedy(g.rows)))
 		}
 	}
 	if shown != withCommands && slices.ContainsFunc(rd.rows, (*partitionRow).needsAction) {
@@ -90,14 +89,14 @@ func share(n, of int) string {
 	if n == 1 {
 		verb = " is"
 	}
-	return number.Grouped(n) + " of " + countPartitions(of) + verb
+	return output.Grouped(n) + " of " + countPartitions(of) + verb
 }
 
 func countPartitions(n int) string {
 	if n == 1 {
 		return "1 partition"
 	}
-	return number.Grouped(n) + " partitions"
+	return output.Grouped(n) + " partitions"
 }
 
 // backlog returns a sentence on the bytes that are not uploaded yet, if any are known.
@@ -116,12 +115,12 @@ func (rd *round) backlog() []string {
 	if bytes == 0 {
 		return nil
 	}
-	return []string{atLeast + number.Bytes(bytes) + " are not uploaded yet."}
+	return []string{atLeast + output.Bytes(bytes) + " are not uploaded yet."}
 }
 
 func (rd *round) hiddenText() (text string) {
 	if topics := rd.hidden.Topics; len(topics) > 0 {
-		text = "These topics are hidden, and need DESCRIBE to be checked: " + program.Printable(terminal.Listed(topics)) + ".\n"
+		text = "These topics are hidden, and need DESCRIBE to be checked: " + program.Printable(output.Listed(topics)) + ".\n"
 	}
 	switch err := rd.hidden.Unlisted; {
 	case errors.Is(err, errNotSearched):
@@ -177,7 +176,7 @@ func (g group) line() string {
 	for i, r := range g.rows {
 		names[i] = r.place()
 	}
-	return g.title + ": " + terminal.Listed(names) + "\n"
+	return g.title + ": " + output.Listed(names) + "\n"
 }
 
 // text shows the first partitions. If there are more, it counts all of them by leader and by topic.
@@ -192,11 +191,11 @@ func (g group) text() string {
 		text.WriteString("\n")
 	}
 	if len(g.rows) > maxExamples {
-		list := terminal.Listed
+		list := output.Listed
 		if g.needsAction {
 			list = func(names []string) string { return strings.Join(names, ", ") }
 		}
-		fmt.Fprintf(&text, "  and %s more.\n  By leader: %s.\n  By topic: %s.\n", number.Grouped(len(g.rows)-maxExamples),
+		fmt.Fprintf(&text, "  and %s more.\n  By leader: %s.\n  By topic: %s.\n", output.Grouped(len(g.rows)-maxExamples),
 			list(counted(g.rows, (*partitionRow).leaderName)),
 			list(counted(g.rows, func(r *partitionRow) string { return program.Printable(r.Topic) })))
 	}
@@ -214,7 +213,7 @@ func counted(rows []*partitionRow, nameOf func(*partitionRow) string) []string {
 	}
 	names := slices.SortedFunc(maps.Keys(counts), func(a, b string) int { return cmp.Or(counts[b]-counts[a], strings.Compare(a, b)) })
 	for i, name := range names {
-		names[i] = fmt.Sprintf("%s (%s)", name, number.Grouped(counts[name]))
+		names[i] = fmt.Sprintf("%s (%s)", name, output.Grouped(counts[name]))
 	}
 	return names
 }

@@ -16,12 +16,11 @@ import (
 	"time"
 
 	"tiergate/cmd/tiergate/inspect/bootstrap"
-	"tiergate/cmd/tiergate/next"
 	"tiergate/cmd/tiergate/shell"
-	"tiergate/cmd/tiergate/terminal"
 	"tiergate/codec"
+	"tiergate/internal/output"
 	"tiergate/loadtest/rig/sim"
-	"tiergate/test/kit"
+	"tiergate/test/kit/stand"
 	"tiergate/upstream/login"
 	"tiergate/upstream/monitor/overdue"
 )
@@ -65,9 +64,9 @@ func TestReportOfEveryCauseAndState(t *testing.T) {
 		{Node: 4, Path: "/data\n    rm", UsableBytes: 1 << 30, TotalBytes: 100 << 30},
 		{Node: 2, Path: "/data", UsableBytes: 19 << 30, TotalBytes: 100 << 30},
 	}}}
-	got := rd.report(terminal.Size{}, kafka, withCommands)
+	got := rd.report(output.Size{}, kafka, withCommands)
 	want, err := os.ReadFile("testdata/report.txt")
-	kit.Must(t, err)
+	stand.Must(t, err)
 	if got != string(want) {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
@@ -82,12 +81,12 @@ func TestEachLineOfJSONHasItsOwnSteps(t *testing.T) {
 		judged("good", 0, 3, overdue.Verdict{State: overdue.OnTime}),
 	}}
 	var out bytes.Buffer
-	kit.Must(t, table.printJSON(&out, kafka))
+	stand.Must(t, table.printJSON(&out, kafka))
 	lines := json.NewDecoder(&out)
-	for _, want := range [][]next.Verb{{next.Run, next.After}, {next.Run, next.After}, {next.Run, next.Delete}, nil} {
+	for _, want := range [][]shell.Verb{{shell.Run, shell.After}, {shell.Run, shell.After}, {shell.Run, shell.Delete}, nil} {
 		var line partitionJSON
-		kit.Must(t, lines.Decode(&line))
-		var got []next.Verb
+		stand.Must(t, lines.Decode(&line))
+		var got []shell.Verb
 		for _, s := range line.Next {
 			got = append(got, s.Do)
 			for _, r := range table.rows {
@@ -121,7 +120,7 @@ func TestExitCodes(t *testing.T) {
 	} {
 		rd := roundOf(good, judged("other", 0, 1, c.verdict))
 		rd.disks.Known = []overdue.Disk{{Node: 1, Path: "/data", UsableBytes: 1, TotalBytes: 100}}
-		text := rd.report(terminal.Size{}, kafka, withCommands)
+		text := rd.report(output.Size{}, kafka, withCommands)
 		if rd.exitCode() != c.code || (rd.waitsFor() != "") != c.waits || strings.Contains(text, "2 of 2") ||
 			!strings.Contains(text, c.verdict.Finding()) || !strings.Contains(text, "nearly full") {
 			t.Errorf("%+v: exit code %d, want %d; waits for %q\n%s", c.verdict, rd.exitCode(), c.code, rd.waitsFor(), text)
@@ -168,7 +167,7 @@ func outage(cause overdue.Cause) *round {
 func TestReportOfAnOutageIsShortAndHidesNothing(t *testing.T) {
 	for _, cause := range overdue.Causes() {
 		rd := outage(cause)
-		text := rd.report(terminal.Size{}, kafka, withCommands)
+		text := rd.report(output.Size{}, kafka, withCommands)
 		wanted := []string{"201 of 201 partitions", "Cause " + string(cause) + ", 200", "node 1 (100), node 2 (99), node 3 (1)", "rare-0 on node 1"}
 		for _, r := range rd.rows[:200] {
 			wanted = append(wanted, r.Topic+" (5)")
@@ -190,14 +189,14 @@ func TestWatchFitsTheVerdictIntoItsScreen(t *testing.T) {
 	two.rows[1].computed = true
 	for _, c := range []struct {
 		rd   *round
-		size terminal.Size
+		size output.Size
 		want string
 	}{
-		{one, terminal.Size{Columns: 200, Rows: 50}, `\n    kafka-topics\.sh .*\norders +17`},
-		{one, terminal.Size{Columns: 80, Rows: 24}, `running for 60 minutes\.\nMove .*with --check\.\n.*\norders +17`},
-		{two, terminal.Size{Columns: 80, Rows: 22}, `\nMove .*\nRestart the producer.*TOPIC`},
-		{outage(overdue.CopyHangs), terminal.Size{Columns: 80, Rows: 24}, `Cause copy_hangs: .*Cause not known: rare-0 .*TOPIC`},
-		{outage(overdue.CopyHangs), terminal.Size{Columns: 80, Rows: 5}, `201 of 201 partitions are overdue`},
+		{one, output.Size{Columns: 200, Rows: 50}, `\n    kafka-topics\.sh .*\norders +17`},
+		{one, output.Size{Columns: 80, Rows: 24}, `running for 60 minutes\.\nMove .*with --check\.\n.*\norders +17`},
+		{two, output.Size{Columns: 80, Rows: 22}, `\nMove .*\nRestart the producer.*TOPIC`},
+		{outage(overdue.CopyHangs), output.Size{Columns: 80, Rows: 24}, `Cause copy_hangs: .*Cause not known: rare-0 .*TOPIC`},
+		{outage(overdue.CopyHangs), output.Size{Columns: 80, Rows: 5}, `201 of 201 partitions are overdue`},
 	} {
 		c.rd.watched = true
 		got := c.rd.screen("now\n\n", c.size, kafka)
@@ -209,21 +208,21 @@ func TestWatchFitsTheVerdictIntoItsScreen(t *testing.T) {
 
 func TestOnlyATerminalGetsTheVerdict(t *testing.T) {
 	cluster, err := sim.New(sim.Options{Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled})
-	kit.Must(t, err)
+	stand.Must(t, err)
 	defer cluster.Close()
-	kit.Must(t, cluster.StartCopy("orders", 1, 18*time.Minute))
+	stand.Must(t, cluster.StartCopy("orders", 1, 18*time.Minute))
 	client, err := bootstrap.Open(t.Context(), cluster.Addresses(), login.Flags{}, bootstrap.Options{Software: "1", Timeout: time.Minute})
-	kit.Must(t, err)
+	stand.Must(t, err)
 	defer client.Close()
 	options := Options{Timeout: time.Minute}
 
 	var out strings.Builder
-	kit.Must(t, options.once(t.Context(), client, terminal.Size{}, &out, io.Discard))
+	stand.Must(t, options.once(t.Context(), client, output.Size{}, &out, io.Discard))
 	if strings.Count(out.String(), "\n") != 10 {
 		t.Errorf("a pipe gets more than the table:\n%s", &out)
 	}
 	out.Reset()
-	kit.Must(t, options.once(t.Context(), client, terminal.Size{Columns: 120, Rows: 24}, &out, io.Discard))
+	stand.Must(t, options.once(t.Context(), client, output.Size{Columns: 120, Rows: 24}, &out, io.Discard))
 	if !regexp.MustCompile(`(?s)^TOPIC .*\n\n1 of 7 partitions is overdue.*\n  orders-1 on node \d: one copy has`).MatchString(out.String()) {
 		t.Errorf("a terminal gets\n%s", &out)
 	}
@@ -232,16 +231,16 @@ func TestOnlyATerminalGetsTheVerdict(t *testing.T) {
 // Metadata leaves out a broker that is down, which a full disk may have caused.
 func TestDiskOfAStoppedBrokerIsUnknown(t *testing.T) {
 	cluster, err := sim.New(sim.Options{Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled})
-	kit.Must(t, err)
+	stand.Must(t, err)
 	defer cluster.Close()
 	for node := range int32(3) {
 		cluster.SetDisk(node, sim.Disk{UsableBytes: 30, TotalBytes: 100})
 	}
 	client, err := bootstrap.Open(t.Context(), cluster.Addresses(), login.Flags{}, bootstrap.Options{Software: "1", Timeout: time.Minute})
-	kit.Must(t, err)
+	stand.Must(t, err)
 	defer client.Close()
 	table, err := locate(t.Context(), client, nil)
-	kit.Must(t, err)
+	stand.Must(t, err)
 	table.nodes = []int32{0, 1}
 
 	got := strings.Join((&Options{}).newJudge(client).addVerdicts(t.Context(), table, time.Minute).disks.fullest(), " ")

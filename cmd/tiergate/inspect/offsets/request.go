@@ -18,7 +18,6 @@ import (
 	"tiergate/cmd/tiergate/inspect/bootstrap"
 	"tiergate/codec"
 	"tiergate/internal/program"
-	"tiergate/upstream/denial"
 	"tiergate/upstream/lookup"
 	"tiergate/upstream/monitor/tieredoffsets"
 )
@@ -30,7 +29,7 @@ const minPause, maxPause = 100 * time.Millisecond, 2 * time.Second
 type source struct {
 	client *bootstrap.Client
 	// denied are the topics whose configs are not requested.
-	denied *denial.Topics
+	denied *lookup.DeniedTopics
 	// stepTime bounds each step of a table, such as one column of a leader. So a silent leader holds up a table only for that
 	// time, while a slow one gets to its end.
 	stepTime time.Duration
@@ -136,7 +135,7 @@ func (s source) readLeader(ctx context.Context, rows []*partitionRow) (reached b
 	}
 	leader.release = versions.VersionGuess()
 	leader.listOffsets, _ = versions.LookupMaxKeyVersion(int16(kmsg.ListOffsets))
-	configs := newConfigs(denial.Configs{Requestor: brokerOf(s.client, id), Denied: s.denied})
+	configs := newConfigs(lookup.PausingRequestor{Requestor: brokerOf(s.client, id), Denied: s.denied})
 	if err := s.readColumns(ctx, tieredoffsets.New(brokerOf(s.client, id), configs, nil), rows); err != nil {
 		fail(err)
 		return !errors.Is(err, context.DeadlineExceeded)

@@ -13,7 +13,6 @@ import (
 	"tiergate/codec"
 	"tiergate/upstream/lookup"
 	"tiergate/upstream/monitor/overdue"
-	"tiergate/upstream/monitor/upload"
 )
 
 // column is an offset of the table.
@@ -91,7 +90,7 @@ type partitionRow struct {
 	// computed is true if the leader does not serve -6, so that the cell is computed from other offsets.
 	computed bool
 	// Without a verdict, config is read only if the offsets do not show how far the partition is uploaded.
-	config upload.Topic
+	config overdue.Topic
 
 	// The other fields come with the verdict.
 	verdict overdue.Verdict

@@ -16,7 +16,6 @@ import (
 	"tiergate/upstream/lookup"
 	"tiergate/upstream/monitor"
 	"tiergate/upstream/monitor/overdue"
-	"tiergate/upstream/monitor/upload"
 	"tiergate/upstream/survey"
 )
 
@@ -159,7 +158,7 @@ func (r *partitionRow) awaitsCause() bool {
 
 // lacksConfig reports whether the pending records stay unknown because the topic's config may not be read.
 func (r *partitionRow) lacksConfig() bool {
-	return r.unknown() == upload.NoConfig && r.config.RemoteStorage == codec.RemoteStorageUnknown
+	return r.unknown() == overdue.ReasonNoConfig && r.config.RemoteStorage == codec.RemoteStorageUnknown
 }
 
 // finding is that of the verdict, with the reason for missing offsets.

@@ -14,8 +14,7 @@ import (
 	"unicode/utf8"
 
 	"tiergate/cmd/tiergate/inspect/bootstrap"
-	"tiergate/cmd/tiergate/terminal"
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 	"tiergate/internal/program"
 )
 
@@ -27,7 +26,7 @@ func (c *Options) watch(ctx context.Context, client *bootstrap.Client, w, stderr
 	verdicts := c.newJudge(client)
 	wait := min(firstWait, c.roundTime())
 	var clusterID, recreated string
-	return terminal.Watch(ctx, c.Every, func() error {
+	return output.Watch(ctx, c.Every, func() error {
 		table, err := c.request(ctx, client, c.roundTime()/2)
 		if ctx.Err() != nil {
 			return nil
@@ -45,7 +44,7 @@ func (c *Options) watch(ctx context.Context, client *bootstrap.Client, w, stderr
 			rd = verdicts.addVerdicts(ctx, table, wait)
 			wait = c.roundTime()
 		}
-		size, head := terminal.SizeOf(w), terminal.WatchHead(c.Every)+recreated
+		size, head := output.SizeOf(w), output.WatchHead(c.Every)+recreated
 		switch {
 		case c.JSON && err != nil:
 			_, err = fmt.Fprintln(stderr, err)
@@ -64,7 +63,7 @@ func (c *Options) watch(ctx context.Context, client *bootstrap.Client, w, stderr
 // screen returns a heading, the verdict, the table and the notes. The verdict has as much detail as leaves room for one
 // partition. The table begins with overdue partitions, and then the largest backlog. It has as many partitions as fit, and
 // the sum of the others.
-func (rd *round) screen(head string, size terminal.Size, kafka tools) string {
+func (rd *round) screen(head string, size output.Size, kafka tools) string {
 	backlog := func(r *partitionRow) float64 {
 		if n, known := r.progress().Pending(); known {
 			return float64(n)
@@ -102,7 +101,7 @@ func (rd *round) screen(head string, size terminal.Size, kafka tools) string {
 }
 
 // room is Size.Room for a text with commands, which the terminal wraps itself.
-func room(size terminal.Size, text string) int {
+func room(size output.Size, text string) int {
 	left := size.Room(text)
 	if size.Columns == 0 {
 		return left
@@ -129,7 +128,7 @@ func rest(rows []*partitionRow) string {
 	}
 	text := "and " + program.Count(len(rows), "more partition")
 	if unknown < len(rows) {
-		text += ", with " + number.Grouped(records) + " records pending"
+		text += ", with " + output.Grouped(records) + " records pending"
 	}
 	if unknown > 0 {
 		text += fmt.Sprintf("; unknown for %d", unknown)

@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/cmd/tiergate/terminal"
 	"tiergate/codec"
+	"tiergate/internal/output"
 	"tiergate/loadtest/rig/sim"
 )
 
@@ -66,7 +66,7 @@ func TestWatchFitsATerminal(t *testing.T) {
 		table.rows = append(table.rows, row("com.example.orders.payments.settled.v2", i, 1, 0, from-100, from-1, from, from+int64(i)))
 	}
 	table.rows[0].cells[columnPendingUpload] = cell{state: cellFailed, err: kerr.NotLeaderForPartition}
-	size := terminal.Size{Columns: 80, Rows: 24}
+	size := output.Size{Columns: 80, Rows: 24}
 	got := (&round{offsetTable: table}).screen("now\n\n", size, tools{})
 	want := regexp.MustCompile(`(?s)^now\n\nIt is unknown whether 100 partitions are overdue\.\n.*\n\n +PENDING +RECORDS +BYTES\nTOPIC [^\n]* OVERDUE\n` +
 		`com\.[^\n]*v2 +99 +123456789000 +99 +unknown +unknown\n[^\n]* 98 .*` +
@@ -74,7 +74,7 @@ func TestWatchFitsATerminal(t *testing.T) {
 	if !size.Fits(got) || size.Room(got) != 0 || !want.MatchString(got) {
 		t.Errorf("got\n%s", got)
 	}
-	if got := (&round{offsetTable: table}).screen("", terminal.Size{}, tools{}); strings.Count(got, "\ncom.") != 100 || !strings.Contains(got, "LOG START") {
+	if got := (&round{offsetTable: table}).screen("", output.Size{}, tools{}); strings.Count(got, "\ncom.") != 100 || !strings.Contains(got, "LOG START") {
 		t.Errorf("a pipe gets\n%s", got)
 	}
 }
@@ -84,7 +84,7 @@ func TestWatchNamesOlderBrokers(t *testing.T) {
 	table := &offsetTable{watched: true, rows: []*partitionRow{row("clicks", 0, 1, 0, 0, -1, 0, 1000)}}
 	table.rows[0].server.listOffsets = 8
 	table.rows[0].cells[columnPendingUpload] = cell{state: cellUnsupported}
-	if got := (&round{offsetTable: table}).screen("", terminal.Size{}, tools{}); !strings.Contains(got, "Run tiergate in front of them") {
+	if got := (&round{offsetTable: table}).screen("", output.Size{}, tools{}); !strings.Contains(got, "Run tiergate in front of them") {
 		t.Errorf("got\n%s", got)
 	}
 }
@@ -92,7 +92,7 @@ func TestWatchNamesOlderBrokers(t *testing.T) {
 // People read the heading of -6 as an offset. Scripts keep theirs.
 func TestHeadingOfPendingUpload(t *testing.T) {
 	table := &offsetTable{rows: []*partitionRow{row("clicks", 0, 1, 0, 0, -1, 0, 1000)}}
-	for size, want := range map[terminal.Size]string{
+	for size, want := range map[output.Size]string{
 		{Columns: 120, Rows: 24}: "LATEST TIERED  PENDING FROM   END  RECORDS PENDING\n",
 		{}:                       "LATEST TIERED  PENDING UPLOAD   END  RECORDS PENDING\n",
 	} {

@@ -21,8 +21,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"tiergate/cmd/tiergate/output"
 	"tiergate/cmd/tiergate/server/gateway"
+	"tiergate/internal/output"
 	"tiergate/test/kit/fixture"
 )
 

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"tiergate/cmd/tiergate/server/status"
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 	"tiergate/upstream/monitor"
 	"tiergate/upstream/monitor/overdue"
 )
@@ -65,7 +65,7 @@ func diskFact(disks []disk, none string) status.Fact {
 	used := d.usedCell()
 	return status.Fact{
 		Name: name, Value: fmt.Sprintf("%d %%", used.Percent), Mark: used.Mark,
-		Note: fmt.Sprintf("%s has %s left.", node, number.Bytes(d.UsableBytes)),
+		Note: fmt.Sprintf("%s has %s left.", node, output.Bytes(d.UsableBytes)),
 	}
 }
 
@@ -89,8 +89,8 @@ func diskTable(disks []disk, q query, none string) status.Table {
 			{Text: d.cluster},
 			{Text: d.Path},
 			d.usedCell(),
-			{Text: number.Bytes(d.UsableBytes)},
-			{Text: number.Bytes(d.TotalBytes)},
+			{Text: output.Bytes(d.UsableBytes)},
+			{Text: output.Bytes(d.TotalBytes)},
 		})
 	}
 	return t

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"tiergate/cmd/tiergate/server/status"
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 	"tiergate/proxy"
 	"tiergate/proxy/replica"
 )
@@ -45,7 +45,7 @@ func pendingUploadTable(totals proxy.Totals) status.Table {
 	frequent := func(a, b proxy.Outcome) int { return cmp.Compare(b.Count, a.Count) }
 	for _, o := range slices.SortedStableFunc(slices.Values(totals.PendingUpload), frequent) {
 		if o.Count > 0 {
-			row := status.Texts(strings.TrimSpace(o.Name+" "+o.Error), number.Grouped(int64(o.Count))) //nolint:gosec // a count
+			row := status.Texts(strings.TrimSpace(o.Name+" "+o.Error), output.Grouped(int64(o.Count))) //nolint:gosec // a count
 			t.Rows = append(t.Rows, append(row, pendingUploadMeanings[o.Name]))
 		}
 	}
@@ -86,7 +86,7 @@ func replicaTables(all []proxy.Outcome) []status.Table {
 	}
 	for _, o := range all {
 		if o.Count > 0 {
-			t.Rows = append(t.Rows, status.Texts(o.Name, number.Grouped(int64(o.Count)), replicaMeanings[o.Name])) //nolint:gosec // a count
+			t.Rows = append(t.Rows, status.Texts(o.Name, output.Grouped(int64(o.Count)), replicaMeanings[o.Name])) //nolint:gosec // a count
 		}
 	}
 	if len(t.Rows) == 0 {
@@ -120,7 +120,7 @@ func heldBackTables(all []replica.Status, now time.Time) []status.Table {
 	for _, r := range slices.SortedStableFunc(slices.Values(all), func(a, b replica.Status) int { return a.Since.Compare(b.Since) }) {
 		if r.Reason.HeldBack() {
 			which := status.Texts(fmt.Sprintf("%s-%d", r.Topic, r.Partition),
-				strconv.Itoa(int(r.Replica)), r.Listener, number.Duration(now.Sub(r.Since)))
+				strconv.Itoa(int(r.Replica)), r.Listener, output.Duration(now.Sub(r.Since)))
 			reason, meaning := status.Cell{Text: r.Reason.String(), Mark: status.Warn}, status.Cell{Text: heldBackMeanings[r.Reason]}
 			t.Rows = append(t.Rows, append(which, reason, meaning))
 		}

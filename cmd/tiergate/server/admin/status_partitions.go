@@ -11,10 +11,9 @@ import (
 	"time"
 
 	"tiergate/cmd/tiergate/server/status"
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 	"tiergate/upstream/monitor"
 	"tiergate/upstream/monitor/overdue"
-	"tiergate/upstream/monitor/upload"
 )
 
 const (
@@ -134,7 +133,7 @@ func filterLinks(q query, states *overdue.Tally) (links []status.Link) {
 	links = append(links, ofState("All states", ""))
 	for _, w := range stateWords {
 		if n := states.Count(w.state); n > 0 || q[byState] == string(w.state) {
-			links = append(links, ofState(number.Grouped(n)+" "+strings.ToLower(w.title), string(w.state)))
+			links = append(links, ofState(output.Grouped(n)+" "+strings.ToLower(w.title), string(w.state)))
 		}
 	}
 	return links
@@ -157,7 +156,7 @@ func (p monitored) stateCell() status.Cell {
 	w := stateWords[p.stateIndex()]
 	cell := status.Cell{Text: strings.ToLower(w.title), Mark: w.mark, Note: p.finding()}
 	if w.state == overdue.Overdue {
-		cell.Text += " by " + number.Duration(p.reading.Due)
+		cell.Text += " by " + output.Duration(p.reading.Due)
 	}
 	if w.state == overdue.Unknown && p.Err != nil {
 		cell.Mark = status.Bad
@@ -166,27 +165,27 @@ func (p monitored) stateCell() status.Cell {
 }
 
 func (p monitored) row(now time.Time) []status.Cell {
-	pending := status.Cell{Text: number.Grouped(p.Pending())}
+	pending := status.Cell{Text: output.Grouped(p.Pending())}
 	offsets := status.Texts(offsetText(p.LatestTiered), offsetText(p.PendingUpload), offsetText(p.End))
 	switch p.Progress().Unknown() {
-	case upload.NoOffsets:
+	case overdue.ReasonNoOffsets:
 		pending.Text = "-"
 		offsets = status.Texts("-", "-", "-")
-	case upload.NoConfig, upload.LeaderUnaware, upload.CopyDisabled:
+	case overdue.ReasonNoConfig, overdue.ReasonLeaderUnaware, overdue.ReasonCopyDisabled:
 		pending.Text = "unknown"
 	}
 	var trend status.Cell
 	if len(p.Trend) > 1 {
 		trend = status.Cell{Chart: p.Trend, Text: fmt.Sprintf("Records pending in the last %d rounds: from %s to %s, at most %s",
-			len(p.Trend), number.Grouped(p.Trend[0]), number.Grouped(p.Trend[len(p.Trend)-1]), number.Grouped(slices.Max(p.Trend)))}
+			len(p.Trend), output.Grouped(p.Trend[0]), output.Grouped(p.Trend[len(p.Trend)-1]), output.Grouped(slices.Max(p.Trend)))}
 	}
 	oldest := status.Cell{Text: "-"}
 	if age, ok := p.Age(now); ok {
-		oldest.Text = number.Duration(age)
+		oldest.Text = output.Duration(age)
 	}
 	known := func(text string, known bool) string { return map[bool]string{true: text, false: "unknown"}[known] }
 	localBytes, hasLocalBytes := p.LocalBytes()
-	bytes := status.Texts(known(number.Bytes(p.reading.pendingBytes), p.reading.sized), known(number.Bytes(localBytes), hasLocalBytes))
+	bytes := status.Texts(known(output.Bytes(p.reading.pendingBytes), p.reading.sized), known(output.Bytes(localBytes), hasLocalBytes))
 	state := []status.Cell{p.stateCell(), {Text: nodeText(p.Leader)}, pending, trend, oldest}
 	return slices.Concat(status.Texts(p.name(), p.cluster), state, offsets, bytes)
 }
@@ -196,5 +195,5 @@ func offsetText(offset int64) string {
 	if offset < 0 {
 		return "-"
 	}
-	return number.Grouped(offset)
+	return output.Grouped(offset)
 }

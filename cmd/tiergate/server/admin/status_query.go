@@ -10,7 +10,7 @@ import (
 	"strconv"
 
 	"tiergate/cmd/tiergate/server/status"
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 )
 
 // The parameters of the page's URL.
@@ -84,7 +84,7 @@ func pageOf[T any](items []T, by paging, q query) ([]T, []status.Link) {
 	link := func(text string, page int) status.Link {
 		return status.Link{Text: text, To: q.with(by.parameter, strconv.Itoa(page)).link(by.section)}
 	}
-	links := []status.Link{{Text: fmt.Sprintf("%s to %s of %s", number.Grouped(from+1), number.Grouped(to), number.Grouped(len(items)))}}
+	links := []status.Link{{Text: fmt.Sprintf("%s to %s of %s", output.Grouped(from+1), output.Grouped(to), output.Grouped(len(items)))}}
 	if page > 1 {
 		links = append(links, link("First", 1), link("Previous", page-1))
 	}

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"tiergate/cmd/tiergate/server/status"
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 	"tiergate/proxy"
 )
 
@@ -56,11 +56,11 @@ func sessionColumns() []sessionColumn {
 		}),
 		textColumn("Listener", "listener", func(s proxy.SessionState) string { return s.Listener }),
 		textColumn("Broker", "broker", func(s proxy.SessionState) string { return s.Broker }),
-		numberColumn("Age", "age", func(s proxy.SessionState) time.Duration { return s.Age }, number.Duration),
-		numberColumn("Idle", "idle", func(s proxy.SessionState) time.Duration { return s.Idle }, number.Duration),
-		numberColumn("From client", "requests", func(s proxy.SessionState) uint64 { return s.RequestBytes }, number.Bytes),
-		numberColumn("From broker", "responses", func(s proxy.SessionState) uint64 { return s.ResponseBytes }, number.Bytes),
-		numberColumn("In flight", "inflight", func(s proxy.SessionState) int { return s.Inflight }, number.Grouped),
+		numberColumn("Age", "age", func(s proxy.SessionState) time.Duration { return s.Age }, output.Duration),
+		numberColumn("Idle", "idle", func(s proxy.SessionState) time.Duration { return s.Idle }, output.Duration),
+		numberColumn("From client", "requests", func(s proxy.SessionState) uint64 { return s.RequestBytes }, output.Bytes),
+		numberColumn("From broker", "responses", func(s proxy.SessionState) uint64 { return s.ResponseBytes }, output.Bytes),
+		numberColumn("In flight", "inflight", func(s proxy.SessionState) int { return s.Inflight }, output.Grouped),
 		stalled,
 		textColumn("-6", "pending-upload", func(s proxy.SessionState) string { return s.PendingUpload }),
 	}

@@ -9,7 +9,7 @@ import (
 
 	"tiergate/cmd/tiergate/server/clusters"
 	"tiergate/cmd/tiergate/server/status"
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 	"tiergate/internal/program"
 	"tiergate/upstream/survey"
 )
@@ -82,7 +82,7 @@ func (s surveyed) facts() []status.Fact {
 	var parts []string
 	for _, state := range survey.States() {
 		if n := s.states[state]; n > 0 {
-			parts = append(parts, number.Grouped(n)+" "+string(state))
+			parts = append(parts, output.Grouped(n)+" "+string(state))
 		}
 	}
 	if len(parts) == 0 {

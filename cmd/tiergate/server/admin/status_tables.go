@@ -17,7 +17,7 @@ import (
 	"tiergate/cmd/tiergate/server/listeners"
 	"tiergate/cmd/tiergate/server/status"
 	"tiergate/config"
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 )
 
 // collect returns the view of the page that q chooses.
@@ -41,11 +41,11 @@ func (s *statusPage) collect(ctx context.Context, q query) (status.Page, error) 
 	p.Facts = slices.Concat(facts, replicas.facts())
 	p.Tables = append(heldBackTables(of.Replicas, now), tables...)
 	p.Tables = append(p.Tables, status.Table{ID: "proxy", Title: "Proxy", Facts: []status.Fact{
-		{Name: "Sessions", Value: number.Grouped(total)},
-		{Name: "Running for", Value: number.Duration(now.Sub(s.began))},
-		{Name: "Memory of sessions", Value: number.Bytes(of.Totals.BufferedBytes) + " of " + number.Bytes(of.Config.Limits.MaxBufferedBytes)},
-		{Name: "Received from clients", Value: number.Bytes(of.Totals.RequestBytes)},
-		{Name: "Received from brokers", Value: number.Bytes(of.Totals.ResponseBytes)},
+		{Name: "Sessions", Value: output.Grouped(total)},
+		{Name: "Running for", Value: output.Duration(now.Sub(s.began))},
+		{Name: "Memory of sessions", Value: output.Bytes(of.Totals.BufferedBytes) + " of " + output.Bytes(of.Config.Limits.MaxBufferedBytes)},
+		{Name: "Received from clients", Value: output.Bytes(of.Totals.RequestBytes)},
+		{Name: "Received from brokers", Value: output.Bytes(of.Totals.ResponseBytes)},
 	}})
 	p.Tables = append(p.Tables, brokerTable(found, at), pendingUploadTable(of.Totals))
 	p.Tables = append(p.Tables, replicaTables(of.Totals.Replicas)...)
@@ -148,7 +148,7 @@ func certificateTable(lives []certs.Life, now time.Time) status.Table {
 		},
 	}
 	for _, l := range lives {
-		state := status.Cell{Text: "valid for " + number.Duration(l.NotAfter.Sub(now))}
+		state := status.Cell{Text: "valid for " + output.Duration(l.NotAfter.Sub(now))}
 		switch {
 		case now.After(l.NotAfter):
 			state = status.Cell{Text: "expired", Mark: status.Bad}

@@ -15,11 +15,11 @@ import (
 	"time"
 
 	"tiergate/cmd/tiergate/inspect/check"
-	"tiergate/cmd/tiergate/output"
 	"tiergate/cmd/tiergate/server/certs"
 	"tiergate/cmd/tiergate/server/clusters"
 	"tiergate/cmd/tiergate/server/gateway"
 	"tiergate/codec"
+	"tiergate/internal/output"
 	"tiergate/proxy"
 	"tiergate/proxy/replica"
 	"tiergate/test/kit/fixture"

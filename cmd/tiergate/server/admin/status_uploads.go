@@ -13,7 +13,7 @@ import (
 
 	"tiergate/cmd/tiergate/server/clusters"
 	"tiergate/cmd/tiergate/server/status"
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 	"tiergate/upstream/monitor"
 	"tiergate/upstream/monitor/overdue"
 )
@@ -108,11 +108,11 @@ func (s *sum) add(r reading) {
 func (s *sum) backlog() string {
 	switch {
 	case s.unsized == 0:
-		return number.Bytes(s.pendingBytes)
+		return output.Bytes(s.pendingBytes)
 	case s.pendingBytes == 0:
 		return "unknown"
 	}
-	return "over " + number.Bytes(s.pendingBytes)
+	return "over " + output.Bytes(s.pendingBytes)
 }
 
 // group is the partitions of one topic, or of one leader.
@@ -226,12 +226,12 @@ func (u *uploads) statesFact() status.Fact {
 	var others []string
 	for _, w := range stateWords {
 		if n := u.total.Count(w.state); n > 0 && w.state != overdue.OnTime {
-			others = append(others, number.Grouped(n)+" "+strings.ToLower(w.title))
+			others = append(others, output.Grouped(n)+" "+strings.ToLower(w.title))
 		}
 	}
 	return status.Fact{
 		Name: "Partitions on time", Note: strings.Join(others, ", "),
-		Value: number.Grouped(u.total.Count(overdue.OnTime)) + " of " + number.Grouped(u.total.partitions),
+		Value: output.Grouped(u.total.Count(overdue.OnTime)) + " of " + output.Grouped(u.total.partitions),
 	}
 }
 
@@ -239,7 +239,7 @@ func partitionsText(n int) string {
 	if n == 1 {
 		return "1 partition"
 	}
-	return number.Grouped(n) + " partitions"
+	return output.Grouped(n) + " partitions"
 }
 
 // causesByCount returns the causes, beginning with the most frequent one.
@@ -270,7 +270,7 @@ func (u *uploads) causeTable() status.Table {
 		}
 		t.Rows = append(t.Rows, []status.Cell{
 			{Text: cause},
-			{Text: number.Grouped(u.total.causes[cause]), Link: query{byCause: cause}.link(partitionSection)},
+			{Text: output.Grouped(u.total.causes[cause]), Link: query{byCause: cause}.link(partitionSection)},
 			{Text: example, Note: worst.finding()},
 			{Text: worst.reading.Cause.NextStep()},
 		})
@@ -325,21 +325,21 @@ func groupColumns(first status.Column) []status.Column {
 // row returns the cells for groupColumns. They lead to the partitions that the parameter selects.
 func (g *group) row(parameter string) []status.Cell {
 	selected := query{byCluster: g.cluster, parameter: g.name}
-	row := []status.Cell{{Text: g.name, Link: selected.link(partitionSection)}, {Text: g.cluster}, {Text: number.Grouped(g.partitions)}}
+	row := []status.Cell{{Text: g.name, Link: selected.link(partitionSection)}, {Text: g.cluster}, {Text: output.Grouped(g.partitions)}}
 	for _, w := range stateWords {
 		var count status.Cell
 		if n := g.Count(w.state); n > 0 {
-			count = status.Cell{Text: number.Grouped(n), Mark: w.mark, Link: selected.with(byState, string(w.state)).link(partitionSection)}
+			count = status.Cell{Text: output.Grouped(n), Mark: w.mark, Link: selected.with(byState, string(w.state)).link(partitionSection)}
 		}
 		row = append(row, count)
 	}
 	longest := ""
 	if g.Longest > 0 {
-		longest = number.Duration(g.Longest)
+		longest = output.Duration(g.Longest)
 	}
 	causes := g.causesByCount()
 	for i, cause := range causes {
-		causes[i] = fmt.Sprintf("%s (%s)", cause, number.Grouped(g.causes[cause]))
+		causes[i] = fmt.Sprintf("%s (%s)", cause, output.Grouped(g.causes[cause]))
 	}
 	return append(row, status.Texts(longest, strings.Join(causes, ", "), g.backlog())...)
 }

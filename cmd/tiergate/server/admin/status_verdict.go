@@ -12,7 +12,7 @@ import (
 	"tiergate/cmd/tiergate/server/certs"
 	"tiergate/cmd/tiergate/server/clusters"
 	"tiergate/cmd/tiergate/server/gateway"
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 	"tiergate/internal/program"
 	"tiergate/proxy/replica"
 	"tiergate/upstream/monitor/overdue"
@@ -143,7 +143,7 @@ func unprobed(at time.Time) []string {
 func expiring(lives []certs.Life, now time.Time) (list []string) {
 	for _, l := range lives {
 		if left := l.NotAfter.Sub(now); left > 0 && left < min(expiresWithin, l.NotAfter.Sub(l.NotBefore)/4) {
-			list = append(list, fmt.Sprintf("the certificate in %s of %s expires in %s", l.Key, l.For, number.Duration(left)))
+			list = append(list, fmt.Sprintf("the certificate in %s of %s expires in %s", l.Key, l.For, output.Duration(left)))
 		}
 	}
 	return list

@@ -12,7 +12,7 @@ import (
 
 	"tiergate/internal/input/tlsfile"
 	"tiergate/loadtest/rig/authority"
-	"tiergate/test/kit"
+	"tiergate/test/kit/stand"
 )
 
 // A new list takes effect when its file alone changes. A damaged one leaves the last in force.
@@ -50,11 +50,11 @@ func TestRevocationBesideHeldRenewal(t *testing.T) {
 	ca := newAuthority(t, "ca")
 	alice := issueLeaf(t, ca, authority.Leaf{Name: "alice"})
 	none, err := ca.Revoke(time.Now())
-	kit.Must(t, err)
+	stand.Must(t, err)
 	revoked, err := ca.Revoke(time.Now(), alice)
-	kit.Must(t, err)
+	stand.Must(t, err)
 	chains, err := alice.Certificate.Verify(x509.VerifyOptions{Roots: ca.Pool()})
-	kit.Must(t, err)
+	stand.Must(t, err)
 	b := newBed(t, "", "    tls: {cert_file: server.pem, client_ca_file: ca.pem, client_crl_file: ca.crl}\n", map[string][]byte{
 		"server.pem": issueLeaf(t, ca, leaf("old", 5, 20)).Keystore(), "ca.pem": ca.PEM(), "ca.crl": none,
 	})

@@ -15,10 +15,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"tiergate/cmd/tiergate/output"
 	"tiergate/cmd/tiergate/server/certs"
 	"tiergate/cmd/tiergate/server/listeners"
 	"tiergate/config"
+	"tiergate/internal/output"
 	"tiergate/proxy"
 	"tiergate/upstream"
 )

@@ -20,12 +20,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
-	"tiergate/cmd/tiergate/output"
 	"tiergate/cmd/tiergate/server/clusters"
 	"tiergate/cmd/tiergate/server/handover"
 	"tiergate/cmd/tiergate/server/host"
 	"tiergate/cmd/tiergate/server/listeners"
 	"tiergate/config"
+	"tiergate/internal/output"
 )
 
 // Signals of a serving process, besides those of Stop.

@@ -19,12 +19,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
-	"tiergate/cmd/tiergate/output"
 	"tiergate/cmd/tiergate/server/clusters"
 	"tiergate/cmd/tiergate/server/handover"
 	"tiergate/cmd/tiergate/server/host"
 	"tiergate/cmd/tiergate/server/listeners"
 	"tiergate/config"
+	"tiergate/internal/output"
 	"tiergate/proxy"
 	"tiergate/proxy/replica"
 	"tiergate/upstream/login"

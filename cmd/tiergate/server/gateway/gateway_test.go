@@ -20,8 +20,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"tiergate/cmd/tiergate/output"
 	"tiergate/config"
+	"tiergate/internal/output"
 	"tiergate/internal/program"
 	"tiergate/loadtest/rig/kafka"
 	"tiergate/loadtest/rig/sim"

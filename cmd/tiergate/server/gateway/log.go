@@ -17,8 +17,8 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
-	"tiergate/cmd/tiergate/output"
 	"tiergate/config"
+	"tiergate/internal/output"
 )
 
 var logLevels = map[config.LogLevel]slog.Level{

@@ -15,12 +15,12 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"tiergate/cmd/tiergate/output"
 	"tiergate/cmd/tiergate/server/clusters"
 	"tiergate/cmd/tiergate/server/handover"
 	"tiergate/cmd/tiergate/server/host"
 	"tiergate/cmd/tiergate/server/listeners"
 	"tiergate/config"
+	"tiergate/internal/output"
 	"tiergate/internal/program"
 )
 

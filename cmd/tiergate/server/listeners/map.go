@@ -14,9 +14,9 @@ import (
 	"strconv"
 	"strings"
 
-	"tiergate/cmd/tiergate/output"
 	"tiergate/codec"
 	"tiergate/config"
+	"tiergate/internal/output"
 )
 
 // Row is one line of the map of addresses.
@@ -137,7 +137,7 @@ func PrintMap(w io.Writer, rows []Row) error {
 	for _, r := range rows {
 		lines = append(lines, []string{r.Cluster, r.Listener, r.Serves, r.Advertised, r.Listens, r.Broker})
 	}
-	return output.Table(w, lines)
+	return output.WriteTable(w, lines)
 }
 
 // LogChanges logs the addresses of each listener that was not there before, and the names of those that are gone.

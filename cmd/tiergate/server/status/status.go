@@ -22,7 +22,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"tiergate/internal/number"
+	"tiergate/internal/output"
 	"tiergate/internal/program"
 )
 
@@ -228,7 +228,7 @@ func Write(w http.ResponseWriter, p Page) error {
 	}
 	if !p.Measured.IsZero() {
 		since := p.At.Sub(p.Measured)
-		v.MeasuredAge = &age{since.Milliseconds(), number.Duration(since)}
+		v.MeasuredAge = &age{since.Milliseconds(), output.Duration(since)}
 	}
 	left := maxTexts
 	for _, t := range p.Tables {

@@ -137,7 +137,7 @@ func (c client) produce(ctx context.Context, text string, more ...kgo.Opt) (any,
 	return len(batch), err
 }
 
-// commit waits until franz-go has stored the topic's partitions. Package loadtest/rig/transaction explains why.
+// commit waits until franz-go has stored the topic's partitions. kafka.EndTransaction in loadtest/rig explains why.
 func (c client) commit(ctx context.Context, cl *kgo.Client) error {
 	for ctx.Err() == nil {
 		if leader, _, err := cl.PartitionLeader(c.Topic, 0); leader >= 0 || err != nil {
