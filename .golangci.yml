@@ -26,70 +26,70 @@ linters:
     - unparam
     - unused
   settings:
-    # Imports run one way: product <- rigs <- test support <- suites. Inside the rigs, they run
-    # launchers <- loadtest/rig <- the load test's commands. A package's own tests may use rigs and test support.
+    # ARCHITECTURE.md says what each folder may import. A package's own tests may also use the rigs and the test kit.
     depguard:
       rules:
-        # Every package that is not excluded here belongs to the product.
-        product:
+        base:
           list-mode: lax
-          files:
-            - "!$test"
-            - "!${config-path}/{loadtest,cmd/tiergate-loadtest}/**"
-            - "!${config-path}/internal/{lab,testkit,e2e,repocheck}/**"
-          deny:
-            - pkg: tiergate/loadtest
-            - pkg: tiergate/loadtest/rig/
-        # Only tests use the test support.
-        test-support:
+          files: ["!$test", "${config-path}/codec/**"]
+          allow: [tiergate/codec]
+          deny: [{pkg: tiergate/}]
+        internal:
           list-mode: lax
-          files:
-            - "!$test"
-            - "!${config-path}/internal/{testkit,e2e,repocheck}/**"
-          deny:
-            - pkg: tiergate/test/kit
+          files: ["!$test", "${config-path}/internal/**"]
+          allow: [tiergate/internal/]
+          deny: [{pkg: tiergate/}]
+        rewrite:
+          list-mode: lax
+          files: ["!$test", "${config-path}/rewrite/**"]
+          allow: [tiergate/codec, tiergate/rewrite]
+          deny: [{pkg: tiergate/}]
+        cache:
+          list-mode: lax
+          files: ["!$test", "${config-path}/cache/**"]
+          allow: [tiergate/codec, tiergate/cache]
+          deny: [{pkg: tiergate/}]
+        upstream:
+          list-mode: lax
+          files: ["!$test", "${config-path}/upstream/**"]
+          allow: [tiergate/codec, tiergate/internal/, tiergate/rewrite, tiergate/cache, tiergate/upstream/]
+          deny: [{pkg: tiergate/}]
+        proxy:
+          list-mode: lax
+          files: ["!$test", "${config-path}/proxy/**"]
+          allow: [tiergate/codec, tiergate/internal/, tiergate/rewrite, tiergate/cache, tiergate/upstream/, tiergate/proxy/]
+          deny: [{pkg: tiergate/}]
+        config:
+          list-mode: lax
+          files: ["!$test", "${config-path}/config/**"]
+          allow: [tiergate/codec, tiergate/internal/, tiergate/rewrite, tiergate/cache, tiergate/upstream/, tiergate/proxy/identity, tiergate/config]
+          deny: [{pkg: tiergate/}]
+        tiergate:
+          list-mode: lax
+          files: ["!$test", "${config-path}/cmd/tiergate/**"]
+          deny: [{pkg: tiergate/loadtest}, {pkg: tiergate/test/}]
+        loadtest:
+          list-mode: lax
+          files: ["!$test", "${config-path}/loadtest/**", "${config-path}/cmd/tiergate-loadtest/**"]
+          deny: [{pkg: tiergate/cmd/}, {pkg: tiergate/test/}]
+        # The rigs do not know the load test's commands.
+        rigs:
+          list-mode: lax
+          files: ["!$test", "${config-path}/loadtest/rig/**"]
+          allow: [tiergate/loadtest/rig/, tiergate/loadtest/report]
+          deny: [{pkg: tiergate/loadtest/}]
         # Nothing builds on a suite.
         suites:
           list-mode: lax
-          files:
-            - "$all"
-            - "!${config-path}/test/e2e/**"
-          deny:
-            - pkg: tiergate/test/e2e
-            - pkg: tiergate/test/repo
-        # authority and deletion import nothing else of the lab, so the launchers may use them.
-        launchers:
-          list-mode: lax
-          files:
-            - "!$test"
-            - "${config-path}/loadtest/{kafka,gate,raw,machine,report}/**"
-            - "${config-path}/loadtest/rig/{authority,deletion}/**"
-          allow: [tiergate/loadtest/rig/authority, tiergate/loadtest/rig/deletion]
-          deny:
-            - pkg: tiergate/loadtest/rig/
-        # The launchers and the lab do not know the load test's commands.
-        lab:
-          list-mode: lax
-          files:
-            - "!$test"
-            - "${config-path}/loadtest/{kafka,gate,raw,machine,report}/**"
-            - "${config-path}/loadtest/rig/**"
-          allow:
-            - tiergate/loadtest/rig/kafka
-            - tiergate/loadtest/rig/gate
-            - tiergate/loadtest/rig/raw
-            - tiergate/loadtest/rig/machine
-            - tiergate/loadtest/report
-          deny:
-            - pkg: tiergate/loadtest/
-            - pkg: tiergate/cmd/
+          files: ["$all", "!${config-path}/test/e2e/**"]
+          deny: [{pkg: tiergate/test/e2e}, {pkg: tiergate/test/repo}]
         # A core has no socket, goroutine or clock. Responses and the time are its arguments.
         cores:
           list-mode: lax
           files:
             - "!$test"
-            - "${config-path}/{codec,rewrite,cache/tiered,cache/remoterecord,upstream/monitor/upload,cmd/tiergate/broker/recovery}/**"
-          allow: [tiergate/codec, tiergate/rewrite/pendingupload, tiergate/cache/remoterecord, github.com/twmb/franz-go/pkg/kmsg]
+            - "${config-path}/{codec,rewrite,cache/tiered,cmd/tiergate/broker/recovery}/**"
+          allow: [tiergate/codec, tiergate/rewrite/pendingupload, github.com/twmb/franz-go/pkg/kmsg]
           deny:
             - pkg: context
             - pkg: log
@@ -103,27 +103,11 @@ linters:
             - pkg: github.com/
             - pkg: golang.org/
             - pkg: tiergate/
-        # Only the application joins the configuration, the proxy and its upstream. loginconfig is part of it.
-        libraries:
-          list-mode: lax
-          files:
-            - "!$test"
-            - "${config-path}/{proxy,upstream,cache,config,internal}/**"
-            - "!${config-path}/internal/{loginconfig,lab,testkit,e2e}/**"
-          deny:
-            - pkg: tiergate/cmd/
-            - pkg: tiergate/config$
-            - pkg: tiergate/proxy$
-            - pkg: tiergate/upstream$
-        # The packages that serve clients do not depend on the broker tools.
+        # The packages that serve clients or inspect a cluster do not depend on the broker tools.
         broker-tools:
           list-mode: lax
-          files:
-            - "!$test"
-            - "${config-path}/cmd/tiergate/internal/**"
-            - "!${config-path}/cmd/tiergate/broker/**"
-          deny:
-            - pkg: tiergate/cmd/tiergate/broker/
+          files: ["!$test", "${config-path}/cmd/tiergate/{server,inspect,shell}/**"]
+          deny: [{pkg: tiergate/cmd/tiergate/broker/}]
         # The event loops know nothing of Kafka.
         reactor:
           list-mode: lax
@@ -201,7 +185,7 @@ linters:
       - path: ^(codec|rewrite|proxy|cache/tiered)/
         linters: [gosec]
         text: G115 # wire code converts all the time, after the cursors of codec have checked the bounds
-      - path: ^(loadtest|internal/(lab|testkit|e2e|repocheck))/
+      - path: ^(loadtest|test)/
         linters: [gosec] # Rigs and test support start programs and write scratch files.
 
 formatters:
