@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/loadtest/rig/cluster"
+	"tiergate/loadtest/rig/kafka"
 )
 
 // twins are two topics with one random history, of which tiergate leaves one alone. The history ends at the first error.
@@ -206,24 +207,49 @@ func (h *twins) awaitISR(node int32) {
 }
 
 // compare lets a node lead. It must deliver every record that it delivers with Kafka alone, and no further deleted one.
+//
+// A new leader sets its log start from the remote log before its first upload. If the uploads have stalled, that moment
+// cannot be awaited, and comes at another time in each twin. So a difference counts only if it lasts.
 func (h *twins) compare(node int32) {
 	h.elect(node)
-	h.write() // A new leader sets its log start from the remote log before its first upload.
-	var got, want []cluster.Record
-	into := map[*topic]*[]cluster.Record{h.prepared: &got, h.alone: &want}
-	h.both(func(p *topic) (err error) {
-		*into[p], err = p.l.Read(p.l.Ctx, p.name, 0, cluster.ReadUncommitted)
-		return err
-	})
+	h.write()
 	if h.hasEnded() {
 		return
 	}
+	l := h.alone.l
+	ctx, cancel := context.WithTimeout(l.Ctx, *patience)
+	defer cancel()
+	read := func(p *topic) ([]cluster.Record, error) {
+		// A reader cannot go on if the log start passes it.
+		attempt, cancel := context.WithTimeout(l.Ctx, *patience/4)
+		defer cancel()
+		return l.Read(attempt, p.name, 0, cluster.ReadUncommitted)
+	}
+	var atFault *topic
+	err := kafka.Poll(ctx, fmt.Sprintf("node %d to deliver the same records in both twins", node), func(context.Context) error {
+		atFault = h.alone
+		want, err := read(h.alone)
+		if err != nil {
+			return err
+		}
+		atFault = h.prepared
+		got, err := read(h.prepared)
+		if err != nil {
+			return err
+		}
+		return h.difference(got, want)
+	})
+	atFault.do(func() error { return err })
+}
+
+// difference returns an error if the prepared twin has lost records, or has brought deleted ones back.
+func (h *twins) difference(got, want []cluster.Record) error {
 	lost := slices.DeleteFunc(offsetsOnlyIn(want, got), func(offset int64) bool { return offset < h.excusedBelow })
 	revived := slices.DeleteFunc(offsetsOnlyIn(got, want), func(offset int64) bool { return offset >= h.deletedBelow })
 	if len(lost)+len(revived) > 0 {
-		h.prepared.err = fmt.Errorf("%s: node %d delivers %d records, and with Kafka alone %d; lost %v, deleted but back %v",
-			h.prepared.name, node, len(got), len(want), lost, revived)
+		return fmt.Errorf("it delivers %d records, and with Kafka alone %d; lost %v, deleted but back %v", len(got), len(want), lost, revived)
 	}
+	return nil
 }
 
 // offsetsOnlyIn returns the offsets of the records whose value the others lack.
