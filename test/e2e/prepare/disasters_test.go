@@ -34,8 +34,14 @@ const perRound = 100
 
 // TestHistoriesBesideKafka runs random histories of twins on the nodes 2 and 3. Kafka alone is the oracle.
 //
-// Two losses are inherent in any skip. The records below a skip are excused if remote storage is turned off within one local
-// retention. The other loss needs a truncation that prepare has not seen, so prepare runs before every start.
+// These losses are inherent in any skip:
+//
+//   - The records below a skip are excused if remote storage is turned off within one local retention. If an election by
+//     hand follows while it is off, so is the rest of the history.
+//   - The rest of a history is excused if a disk that has skipped goes back to a snapshot that the remote log no longer
+//     continues, and starts without a leader. prepare then has nothing to compare the log with.
+//
+// prepare runs before every start, so no other truncation is excused.
 func TestHistoriesBesideKafka(t *testing.T) {
 	stand.Tier(t, stand.Release)
 	for _, version := range stand.Repeats(kafka.Kafka41, kafka.Kafka39, kafka.Kafka44) {
@@ -140,6 +146,12 @@ func (r *round) snapshot(node int32) {
 	r.Must(cmp.Or(os.RemoveAll(r.snapshotDir(node)), cluster.Signal(syscall.SIGSTOP, r.Node(node))))
 	r.CopyFiles(r.Node(node).DataDir(), r.snapshotDir(node))
 	r.Must(cluster.Signal(syscall.SIGCONT, r.Node(node)))
+	if node == 2 {
+		for _, h := range r.all {
+			h.snapshotSkipped = h.skippedTo > 0
+			h.outdated = false
+		}
+	}
 }
 
 // startProtected starts a node as the drop-in for systemd does.
@@ -202,6 +214,9 @@ func (r *round) goBack(node int32) {
 	r.CopyFiles(r.snapshotDir(node), r.Node(node).DataDir())
 	r.startProtected(node)
 	r.each(func(h *twins) {
+		if node == 2 && h.snapshotSkipped && h.outdated {
+			h.excuse("the snapshot of a skip is outdated")
+		}
 		n := h.random.IntN(4)
 		if n < 2 {
 			h.electByHand(node)
@@ -215,26 +230,30 @@ func (r *round) goBack(node int32) {
 
 // judge fails for each history that is worse than its twin, and if too few histories show anything.
 func (r *round) judge() {
-	var skipped, excused, worse, stuck int
+	var skipped, excused, inherent, worse, stuck int
 	for _, h := range r.all {
 		if h.skippedTo > 0 {
 			skipped++
 		}
-		if h.excusedBelow > 0 {
+		if h.excusedBelow > 0 || h.inherent != "" {
 			excused++
 		}
 		switch steps := strings.Join(h.steps, ", "); {
 		case h.alone.err != nil:
 			stuck++
 			r.T.Logf("Kafka alone is stuck: %v\n\tafter: %s", h.alone.err, steps)
+		case h.prepared.err != nil && h.inherent != "":
+			inherent++
+			r.T.Logf("worse, as with any skip: %v\n\tafter: %s", h.prepared.err, steps)
 		case h.prepared.err != nil:
 			worse++
 			r.T.Errorf("%v\n\tafter: %s", h.prepared.err, steps)
 			r.showLogsOf(h.prepared.name)
 		}
 	}
-	r.T.Logf("-seed %d: %d histories in %s; %d with a skip, %d with excused records, %d worse than Kafka alone, %d in which Kafka alone is stuck",
-		*seed, len(r.all), time.Since(r.began).Round(time.Second), skipped, excused, worse, stuck)
+	r.T.Logf("-seed %d: %d histories in %s; %d with a skip, %d with an excuse, "+
+		"%d worse than Kafka alone as with any skip, %d worse otherwise, %d in which Kafka alone is stuck",
+		*seed, len(r.all), time.Since(r.began).Round(time.Second), skipped, excused, inherent, worse, stuck)
 	if skipped < len(r.all)/5 || stuck > len(r.all)/4 {
 		r.T.Error("too few histories have skipped, or have reached their end")
 	}

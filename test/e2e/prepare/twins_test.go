@@ -38,6 +38,11 @@ type twins struct {
 	// excusedBelow is the offset below which a loss is inherent in any skip.
 	excusedBelow int64
 	deletedBelow int64
+	// snapshotSkipped means that the snapshot of node 2 has a log that has skipped, and so relies on remote storage.
+	// outdated means that a step since then may have deleted or overlaid those remote segments.
+	snapshotSkipped, outdated bool
+	// inherent is why this history can be worse from now on with any skip, and not only below an offset.
+	inherent string
 }
 
 func (h *twins) hasEnded() bool { return h.prepared.err != nil || h.alone.err != nil }
@@ -169,6 +174,7 @@ func (h *twins) step() {
 
 func (h *twins) switchRemoteStorage() {
 	h.tiered = !h.tiered
+	h.outdated = h.outdated || !h.tiered
 	if !h.tiered && !h.keepsAll {
 		h.excusedBelow = h.skippedTo // A history is shorter than the local retention.
 	}
@@ -186,6 +192,7 @@ func (h *twins) deleteRecords() {
 	h.write() // After an epoch without records, DeleteRecords would time out.
 	before := h.random.Int64N(h.alone.end + 1)
 	h.deletedBelow = max(h.deletedBelow, before)
+	h.outdated = true
 	h.note("delete below %d", before)
 	h.both(func(p *topic) error { // The log start may be higher already.
 		var offsets kadm.Offsets
@@ -198,8 +205,20 @@ func (h *twins) deleteRecords() {
 func (h *twins) electByHand(node int32) {
 	h.note("elect %d by hand", node)
 	h.electedByHand = true
+	h.outdated = true
+	if !h.tiered && h.excusedBelow > 0 { // The lost offsets are used again, and prepare compares only tiered logs.
+		h.excuse("remote storage is off after a skip")
+	}
 	h.deletedBelow = 0 // Kafka itself brings those records back, and uses offsets again.
 	h.both(func(p *topic) error { return p.electUncleanly(node).err })
+}
+
+// excuse notes that no tool could prevent what follows. It does not apply to an earlier fault, or to a topic that must not skip.
+func (h *twins) excuse(why string) {
+	if !h.hasEnded() && !h.keepsAll && h.inherent == "" {
+		h.inherent = why
+		h.note("(%s)", why)
+	}
 }
 
 func (h *twins) awaitISR(node int32) {
