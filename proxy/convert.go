@@ -82,29 +82,38 @@ func (c *conversion) start(s *session, frame []byte) ([]byte, error) {
 	case !c.needed:
 		return s.serveListOffsets(frame, version)
 	case c.converted == nil:
-		return nil, s.awaitVersions(frame)
+		return nil, startVersionsLookup(s, frame)
 	}
 	return s.serveListOffsets(c.converted, version)
 }
 
-// relay sends a converted request that the broker serves itself, and whose response must be converted to version.
-// The request counts as a lookup, so that its response is collected, and later requests wait for it. It is the
-// client's own request, so no timeout of tiergate applies.
-func (s *session) relay(converted []byte, version int16) {
-	s.lookup = &lookup{relayed: true, correlationID: codec.RequestCorrelationID(converted), version: version, heard: s.loop.now}
-	s.requests.stall = stallLookup
-	s.sendLookup(pendingupload.Lookup{Key: codec.KeyListOffsets, Version: codec.RequestVersion(converted), Frame: converted, Patient: true})
+// relayedLookup is a converted request that the broker serves itself. It counts as a lookup, so that its response is
+// collected, and later requests wait for it. It is the client's own request, so no timeout of tiergate applies.
+type relayedLookup struct {
+	lookupState
+	// correlationID and version are those of the client's request.
+	correlationID int32
+	version       int16
+}
+
+func startRelayedLookup(s *session, converted []byte, version int16) {
+	s.beginLookup(&relayedLookup{correlationID: codec.RequestCorrelationID(converted), version: version})
+	s.lookups.send(s, pendingupload.Lookup{Key: codec.KeyListOffsets, Version: codec.RequestVersion(converted), Frame: converted, Patient: true})
+}
+
+func (l *relayedLookup) response(s *session, _ exchange, frame []byte) ([]byte, error) {
+	codec.PutResponseCorrelationID(frame, l.correlationID)
+	return s.convertResponse(l.version, frame)
 }
 
 // convertResponse ends the lookup with a response that must be converted to the client's version. What it returns
 // goes to the client.
-func (s *session) convertResponse(response []byte) ([]byte, error) {
-	version := s.lookup.version
+func (s *session) convertResponse(version int16, response []byte) ([]byte, error) {
 	var converted []byte
 	return s.work(&s.responses, len(response), func() (err error) {
 		converted, err = listoffsets.ConvertResponse(response, version)
 		return err
-	}, func() ([]byte, error) { return s.endLookup(converted), nil })
+	}, func() ([]byte, error) { return s.endListOffsets(version, converted), nil })
 }
 
 // suggestConversion logs the first request of a client for -6 at a version that lacks it. It uses only the bytes that

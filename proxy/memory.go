@@ -257,7 +257,7 @@ func (s *session) account() {
 		now += int64(cap(f.carry)) + int64(cap(f.frame.partial))*f.cost()
 	}
 	if s.lookup != nil {
-		now += s.lookup.size
+		now += s.lookup.state().size
 	}
 	if now != s.memory.buffered {
 		changed := now - s.memory.buffered

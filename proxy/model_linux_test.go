@@ -977,11 +977,11 @@ func (w *world) check() {
 		sum += s.memory.buffered
 		kept := int64(len(s.requests.carry) + len(s.responses.carry) + len(s.requests.frame.partial) + len(s.responses.frame.partial) + s.client.Unsent() + s.broker.Unsent())
 		kept += int64(s.client.State().ReadAhead + s.broker.State().ReadAhead)
-		if s.lookup != nil {
-			kept += int64(len(s.lookup.waiting))
-			if m := s.lookup.machine; m != nil && s.memory.working == 0 {
-				kept += m.Size() / 2
-			}
+		if l, ok := s.lookup.(*versionsLookup); ok {
+			kept += int64(len(l.waiting))
+		}
+		if l, ok := s.lookup.(*machineLookup); ok && s.memory.working == 0 {
+			kept += l.machine.Size() / 2
 		}
 		w.checkMark(&s.requests)
 		w.checkMark(&s.responses)

@@ -16,7 +16,7 @@ import (
 func (s *session) verifyNode(held []byte) {
 	var cause string
 	version := s.conversation.MetadataVersion()
-	s.converse(len(held), func(ctx context.Context, send replica.RoundTrip) error {
+	startDialogue(s, len(held), func(ctx context.Context, send replica.RoundTrip) error {
 		cause = s.node.Verify(ctx, send, version)
 		return nil
 	}, func() ([]byte, error) {

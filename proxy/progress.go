@@ -57,7 +57,7 @@ func (s *session) deadline() (why reason, err error) {
 	switch {
 	case !s.requests.begun && now.Sub(s.times.opened) >= opts.FirstRequestTimeout:
 		return reasonNoRequest, noRequestWithin(opts.FirstRequestTimeout)
-	case s.lookupSilent(now):
+	case s.lookup != nil && s.lookup.state().silent(s, now):
 		return reasonLookupTimeout, fmt.Errorf("no response to a lookup request within %v", opts.LookupTimeout)
 	}
 	for _, f := range []*flow{&s.requests, &s.responses} {
@@ -97,24 +97,6 @@ func (f *flow) unread(now time.Time) bool {
 		return false
 	}
 	return f.output.progress.stuck(f.to.Taken(), 0, now, f.session.opts().ProgressTimeout)
-}
-
-// lookupSilent reports whether the broker has been silent on a lookup for LookupTimeout. The time that the broker
-// spends on the client's earlier requests, or on a patient lookup, does not count, because the client sets those
-// timeouts.
-func (s *session) lookupSilent(now time.Time) bool {
-	if s.lookup == nil {
-		return false
-	}
-	// The broker does not count as silent while its bytes arrive, or while the proxy is not reading from it.
-	came := s.responses.input.bytes != s.lookup.received
-	s.lookup.received = s.responses.input.bytes
-	e := s.exchanges.due()
-	if came || s.responses.blocked() || e == nil || e.handling != handleLookup || e.patient || s.lookup.heard.IsZero() {
-		s.lookup.heard = now
-		return false
-	}
-	return now.Sub(s.lookup.heard) >= s.opts().LookupTimeout
 }
 
 // reader is the side that the flow's bytes are for.
@@ -182,7 +164,9 @@ func (s *session) tick() {
 		s.end(why, nil)
 		return
 	}
-	s.expireDialogue()
+	if d, ok := s.lookup.(*dialogue); ok {
+		d.expireIfLate(s)
+	}
 	if s.state != stateOpen {
 		return
 	}

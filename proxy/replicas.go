@@ -30,64 +30,53 @@ type replicaState struct {
 	consumer, unwatched bool
 }
 
-// watches reports whether a Fetch or ListOffsets request must be collected because it may come from a follower. The
-// replica id is at the end of a Fetch, so the first Fetch of every session is collected.
-func (s *session) watches(e exchange, head []byte) (bool, error) {
+// watchesFetch reports whether a Fetch request must be collected because it may come from a follower. The replica id
+// is at the end of a Fetch, so the first Fetch of every session is collected.
+func (r *replicaState) watchesFetch(s *session, version int16, head []byte) bool {
+	if r.consumer || version < replica.FirstFetch || s.advertised.Rules.Replicas() == rewrite.ReplicaBootstrapOff {
+		return false
+	}
 	size := codec.SizeLen + int64(codec.Size(head))
-	switch {
-	case s.advertised.Rules.Replicas() == rewrite.ReplicaBootstrapOff:
-		return false, nil
-	case e.key == codec.KeyFetch && (s.replica.consumer || e.version < replica.FirstFetch):
-		return false, nil
-	case e.key == codec.KeyFetch:
-		watched := e.version <= replica.LastFetch && size <= replica.MaxFetch && s.requests.mayCollect(size) == nil
-		s.replica.unwatched = s.replica.unwatched || !watched
-		return watched, nil
-	case e.version < codec.ListOffsetsLocal || e.version > codec.ListOffsetsPendingUpload || size > replica.MaxListOffsets:
-		return false, nil
-	}
-	fromReplica, err := rewrite.FromReplica(head)
-	if err != nil {
-		return false, errNeedMore
-	}
-	return fromReplica, nil
+	watched := version <= replica.LastFetch && size <= replica.MaxFetch && s.requests.mayCollect(size) == nil
+	r.unwatched = r.unwatched || !watched
+	return watched
 }
 
-// follower returns the state of the client as a replica.
-func (s *session) follower() *replica.Follower {
-	if s.replica.follower == nil {
+// claim returns the Follower of a client that claims to be one, with the latest rules.
+func (r *replicaState) claim(s *session) *replica.Follower {
+	if r.follower == nil {
 		server, e := s.loop.server, s.endpoint
-		s.replica.follower = replica.NewFollower(replica.Options{
+		r.follower = replica.NewFollower(replica.Options{
 			Listener: e.Listener, Brokers: e.Brokers, Mover: e.Mover, Board: &server.metrics.replicas.board, Now: server.sys.now,
 			Report: func(event replica.Event) { server.metrics.replicas.observe(server, e.Listener, event) },
 		})
 	}
-	s.replica.follower.TrustMetadataManager = s.advertised.Rules.TrustMetadataManager
-	return s.replica.follower
+	r.follower.TrustMetadataManager = s.advertised.Rules.TrustMetadataManager
+	return r.follower
 }
 
 // fetch takes a Fetch request that was collected. What it returns goes to the broker.
-func (s *session) fetch(frame []byte) []byte {
-	if s.replica.follower == nil && !replica.FromReplica(frame) {
-		s.replica.consumer = true
+func (r *replicaState) fetch(s *session, frame []byte) []byte {
+	if r.follower == nil && !replica.FromReplica(frame) {
+		r.consumer = true
 	}
-	if s.replica.consumer || s.follower().Passes(frame) {
-		s.forwardFetch(frame, nil)
+	if r.consumer || r.claim(s).Passes(frame) {
+		r.forwardFetch(s, frame, nil)
 		return frame
 	}
-	s.checkFetch(bytes.Clone(frame))
+	r.checkFetch(s, bytes.Clone(frame))
 	return nil
 }
 
 // checkFetch lets the Follower inspect a Fetch, and then sends the Fetch to the broker.
-func (s *session) checkFetch(frame []byte) {
-	f := s.replica.follower
+func (r *replicaState) checkFetch(s *session, frame []byte) {
 	var edits *replica.Edits
-	s.workForFollower(len(frame), func(ctx context.Context, send replica.RoundTrip) (err error) {
-		edits, err = f.Fetch(ctx, send, frame)
+	startDialogue(s, len(frame), func(ctx context.Context, send replica.RoundTrip) (err error) {
+		edits, err = r.follower.Fetch(ctx, send, frame)
 		return err
 	}, func() ([]byte, error) {
-		s.forwardFetch(frame, edits)
+		r.size = r.follower.Size()
+		r.forwardFetch(s, frame, edits)
 		s.broker.WriteOwned(frame)
 		return nil, nil
 	})
@@ -95,60 +84,45 @@ func (s *session) checkFetch(frame []byte) {
 
 // forwardFetch adds a Fetch to the exchanges. A follower waits for each response, so only one Fetch at a time has
 // edits.
-func (s *session) forwardFetch(frame []byte, edits *replica.Edits) {
+func (r *replicaState) forwardFetch(s *session, frame []byte, edits *replica.Edits) {
 	e := exchangeOf(frame)
 	if _, response, _ := s.conversation.Request(e.key, e.version); response == rewrite.Walk {
 		e.handling = handleWalk
 	}
-	if edits != nil && s.replica.edits == nil {
+	if edits != nil && r.edits == nil {
 		e.handling = handleWalk
-		s.replica.edits = edits
-		s.replica.edited = e.correlationID
+		r.edits = edits
+		r.edited = e.correlationID
 	}
 	s.forward(e)
 }
 
-// servesReplica takes a ListOffsets request that was collected, and reports whether it is served as a replica's.
-func (s *session) servesReplica(frame []byte) bool {
-	if watched, _ := s.watches(exchangeOf(frame), frame); !watched { // a whole frame is never short
-		return false
-	}
-	if s.replica.unwatched {
+// takesListOffsets reports whether the Follower serves a follower's ListOffsets request, and if so begins to.
+func (r *replicaState) takesListOffsets(s *session, collected []byte) bool {
+	if r.unwatched {
 		s.endpoint.warnUnwatched()
 		return false
 	}
-	request := s.follower().Take(frame, s.advertised.Rules.Replicas())
-	if request != nil {
-		s.serveReplica(request, bytes.Clone(frame))
+	request := r.claim(s).Take(collected, s.advertised.Rules.Replicas())
+	if request == nil {
+		return false
 	}
-	return request != nil
-}
 
-// serveReplica makes the response to a follower's ListOffsets request.
-func (s *session) serveReplica(request *replica.ListOffsets, frame []byte) {
-	f := s.replica.follower
+	frame := bytes.Clone(collected)
 	var response []byte
-	s.workForFollower(len(frame), func(ctx context.Context, send replica.RoundTrip) (err error) {
-		response, err = f.Serve(ctx, send, request)
+	startDialogue(s, len(frame), func(ctx context.Context, send replica.RoundTrip) (err error) {
+		response, err = r.follower.Serve(ctx, send, request)
 		return err
 	}, func() ([]byte, error) {
+		r.size = r.follower.Size()
 		if response == nil {
 			out, err := s.listOffsets(frame)
 			s.broker.WriteOwned(out)
 			return nil, err
 		}
-		s.countResponse(codec.RequestVersion(frame), response)
-		s.markServed()
-		return response, nil
+		return s.endListOffsets(codec.RequestVersion(frame), response), nil
 	})
-}
-
-// workForFollower is converse for a call of the session's Follower.
-func (s *session) workForFollower(size int, work func(context.Context, replica.RoundTrip) error, finish func() ([]byte, error)) {
-	s.converse(size, work, func() ([]byte, error) {
-		s.replica.size = s.replica.follower.Size()
-		return finish()
-	})
+	return true
 }
 
 // warnUnwatched logs, now and then, that a follower's Fetch cannot be looked into.

@@ -137,17 +137,17 @@ func (s requestHandler) treatment(e exchange, head []byte) (request, response re
 		return request, response, err
 	}
 	s.follow() // a follower's connection lasts for days
-	if e.key == codec.KeyListOffsets {
+	var hold bool
+	if e.key == codec.KeyFetch {
+		hold = s.replica.watchesFetch(s.session, e.version, head)
+	} else {
 		s.suggestConversion(e.version, head)
-		if s.collectsForConversion(e.version, head) {
-			request = rewrite.Hold
+		hold = request == rewrite.Hold || s.collectsForConversion(e.version, head)
+		if !hold {
+			hold, err = fromFollower(s.advertised.Rules, head)
 		}
 	}
-	if request == rewrite.Hold {
-		return request, response, nil
-	}
-	watched, err := s.watches(e, head)
-	if watched {
+	if hold {
 		request = rewrite.Hold
 	}
 	return request, response, err
@@ -191,7 +191,7 @@ func (s requestHandler) collected(frame []byte, _ int64) ([]byte, error) {
 		return nil, nil
 	}
 	if codec.RequestKey(frame) == codec.KeyFetch {
-		return s.fetch(frame), nil
+		return s.replica.fetch(s.session, frame), nil
 	}
 	return s.listOffsets(frame)
 }

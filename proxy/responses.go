@@ -119,7 +119,7 @@ func (s responseHandler) collected(frame []byte, more int64) ([]byte, error) {
 	s.exchanges.pop()
 	switch e.handling {
 	case handleLookup:
-		return s.lookupResponse(e, frame)
+		return s.lookups.receive(s.session, e, frame)
 	case handleHandshake:
 		s.passes(e.key)
 		s.saslResponded(frame)

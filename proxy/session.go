@@ -68,24 +68,24 @@ type session struct {
 	requests, responses flow
 	exchanges           exchanges
 	conversation        rewrite.Conversation
-	// lookup is the -6 response that is being made, or nil.
-	lookup  *lookup
+	// lookup is nil unless one is under way.
+	lookup  lookup
 	lookups lookupRequests
 	replica replicaState
 	// offLoops is the number of offLoop calls that have not finished.
 	offLoops int
 	// pastCost is the part of cost that is not recent.
 	pastCost uint64
+
 	// dormant is set while admission counts the session as dormant.
 	dormant bool
-
-	state  state
-	seen   milestones
-	sasl   saslState
-	names  clientNames
-	times  activity
-	memory usage
-	ending closeState
+	state   state
+	seen    milestones
+	sasl    saslState
+	names   clientNames
+	times   activity
+	memory  usage
+	ending  closeState
 
 	departure departure
 }
@@ -252,8 +252,8 @@ func (s *session) step(f *flow, limit int) int {
 			s.requests.schedule()
 		}
 	}
-	if s.requests.stall == stallLookup && s.lookup.machine != nil {
-		s.sendLookups()
+	if l, ok := s.lookup.(*machineLookup); ok && s.requests.stall == stallLookup {
+		l.send(s)
 	}
 	s.settle()
 	return moved

@@ -4,6 +4,7 @@
 package rewrite
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -114,6 +115,21 @@ func (v *Conversation) listOffsetsTreatment(version int16) Treatment {
 		return Opaque
 	}
 	return Hold
+}
+
+// FromReplica reports whether a replica sent a ListOffsets request of version 6 or later. head holds the request's
+// first bytes, at least RequestFixedLen. The only error is codec.ErrShort, which means that more bytes are needed.
+func FromReplica(head []byte) (bool, error) {
+	size := codec.SizeLen + int64(codec.Size(head))
+	head = head[:min(int64(len(head)), size)]
+	_, body, err := codec.RequestBody(head, codec.Flexible)
+	switch {
+	case err == nil && len(head) >= body+4:
+		return int32(binary.BigEndian.Uint32(head[body:])) >= 0, nil
+	case int64(len(head)) < size && len(head) < codec.MaxRequestHead:
+		return false, codec.ErrShort
+	}
+	return false, nil
 }
 
 // Step is what must be done about a ListOffsets request that was collected.

@@ -108,3 +108,11 @@ type Rules struct {
 	// ports that refuse connections.
 	Nodes Nodes
 }
+
+// Replicas returns the mode for replicas that is in effect.
+func (r *Rules) Replicas() ReplicaBootstrap {
+	if r.ReplicaBootstrap == ReplicaBootstrapRequested && r.PendingUpload == PendingUploadOff {
+		return ReplicaBootstrapOff
+	}
+	return r.ReplicaBootstrap
+}
