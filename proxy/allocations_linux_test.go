@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/codec"
 	"tiergate/rewrite"
 )
 
@@ -35,7 +36,7 @@ func TestExchangesDoNotAllocate(t *testing.T) {
 					t.Fatal("the frame was not forwarded")
 				}
 			}
-			send(client, broker, request(apiVersionsKey, 0, 1))
+			send(client, broker, request(codec.KeyApiVersions, 0, 1))
 			send(broker, client, responseFrame(1, versionsResponse(0, 10)))
 			if n := testing.AllocsPerRun(100, func() {
 				send(client, broker, tt.request)

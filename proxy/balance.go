@@ -199,20 +199,17 @@ func plan(loads [][]load, active int) [][]move {
 	return moves
 }
 
-// cost estimates the CPU time of the session so far, in microseconds, by the figures of docs/scale.md.
-// Only its ratio to that of other sessions matters.
-func (s *session) cost() uint64 {
+// recentCost estimates the session's CPU time in the last seconds, in microseconds, by the figures of docs/scale.md.
+// Only its ratio to that of other sessions matters. An idle session costs its tick.
+func (s *session) recentCost() uint64 {
 	const perFrame = 10
 	bytesPerMicrosecond := uint64(4000)
 	if s.requests.encrypted() {
 		bytesPerMicrosecond = 1000
 	}
 	in, out := &s.requests.input, &s.responses.input
-	return perFrame*(in.frames+out.frames) + (in.bytes+out.bytes)/bytesPerMicrosecond
+	return perFrame*(in.frames+out.frames) + (in.bytes+out.bytes)/bytesPerMicrosecond - s.pastCost + 1
 }
-
-// recentCost is the cost of the last seconds. An idle session costs its tick.
-func (s *session) recentCost() uint64 { return s.cost() - s.pastCost + 1 }
 
 // forgetCost halves the recent cost. Each tick calls it.
 func (s *session) forgetCost() { s.pastCost += s.recentCost() / 2 }

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"tiergate/codec"
 	"tiergate/rewrite"
 	"tiergate/upstream/dialed"
 )
@@ -29,7 +30,7 @@ var forwarders = map[string]func(*net.TCPConn){
 // wantVersions begins a session as clients do.
 func wantVersions(t *testing.T, client net.Conn) {
 	t.Helper()
-	mustWrite(t, client, request(apiVersionsKey, 0, 1))
+	mustWrite(t, client, request(codec.KeyApiVersions, 0, 1))
 	mustRead(t, client)
 }
 
@@ -62,7 +63,7 @@ func TestBootstrapPassesOverAForwarder(t *testing.T) {
 func TestForwarderWithoutABrokerRefuses(t *testing.T) {
 	c := upstreamAt(t, newBroker(t, forwarders["a close after the first bytes"]).listener.Addr().String())
 	client := connect(t, newServer(t, c.DialBootstrap, rewrite.Rules{}))
-	mustWrite(t, client, request(apiVersionsKey, 0, 1))
+	mustWrite(t, client, request(codec.KeyApiVersions, 0, 1))
 	if err := ending(t, client); !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("the client's connection ended with %v, want a reset", err)
 	}

@@ -110,7 +110,7 @@ func TestRequestsThatAreNotConverted(t *testing.T) {
 		{"a replica of a native broker", on, 11, ofReplica(10)},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			b := newBroker(t, scripted(map[int16][]byte{apiVersionsKey: responseFrame(0, versionsResponse(3, tt.highest))}))
+			b := newBroker(t, scripted(map[int16][]byte{codec.KeyApiVersions: responseFrame(0, versionsResponse(3, tt.highest))}))
 			c := connect(t, newServer(t, b.dial, tt.rules))
 			mustWrite(t, c, frameOfRequest(&kmsg.ApiVersionsRequest{Version: 3}, 1))
 			mustRead(t, c)
@@ -163,7 +163,7 @@ func TestLargeRequestPassesUncollected(t *testing.T) {
 
 // A response that cannot be converted must not reach a client that would misread it.
 func TestInvalidResponseToConvertedRequest(t *testing.T) {
-	b := newBroker(t, scripted(map[int16][]byte{apiVersionsKey: responseFrame(0, versionsResponse(0, 11))}))
+	b := newBroker(t, scripted(map[int16][]byte{codec.KeyApiVersions: responseFrame(0, versionsResponse(0, 11))}))
 	j := &journal{}
 	c := connect(t, newServer(t, b.dial, rewrite.Rules{}, converting, loggingTo(j)))
 	old := &oldBroker{logs: map[string][]*tierlog.Log{"t": {partlyUploaded()}}}

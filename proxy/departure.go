@@ -49,9 +49,9 @@ type departure struct {
 	at time.Time
 }
 
-// eventDuringDial takes an event of the client. It ends the session if the client has left nothing to be delivered.
-func (s *session) eventDuringDial(e reactor.Edges) {
-	d, now := &s.departure, s.loop.server.sys.now()
+// event takes an event of the client during a dial. It ends the session if the client has left nothing to be delivered.
+func (d *departure) event(s *session, e reactor.Edges) {
+	now := s.loop.server.sys.now()
 	was, silence := d.presence, now.Sub(d.at)
 	if was == clientPresent {
 		d.at = now
@@ -60,7 +60,7 @@ func (s *session) eventDuringDial(e reactor.Edges) {
 	case was == clientGone:
 	case e.Failed, e.HungUp && was == clientPresent && silence >= minPatience:
 		d.presence = clientGone
-		if !s.mayHoldOneWay() {
+		if !s.requests.mayHoldOneWay() {
 			s.end(reasonClientClosed, nil)
 		}
 	case e.HungUp:
@@ -69,8 +69,8 @@ func (s *session) eventDuringDial(e reactor.Edges) {
 }
 
 // endIfOverdue ends a dialing session whose client left DialTimeout ago, and reports whether it did.
-func (s *session) endIfOverdue(now time.Time) bool {
-	if s.departure.presence == clientPresent || now.Sub(s.departure.at) < s.opts().DialTimeout {
+func (d *departure) endIfOverdue(s *session, now time.Time) bool {
+	if d.presence == clientPresent || now.Sub(d.at) < s.opts().DialTimeout {
 		return false
 	}
 	s.end(reasonDial, errLeftTooLongAgo)
@@ -78,11 +78,11 @@ func (s *session) endIfOverdue(now time.Time) bool {
 }
 
 // mayHoldOneWay reports whether the bytes that wait for the dial may contain a Produce request with acks=0.
-func (s *session) mayHoldOneWay() bool {
-	if len(s.requests.carry) < maxInspected {
-		s.requests.readAhead()
+func (f *flow) mayHoldOneWay() bool {
+	if len(f.carry) < maxInspected {
+		f.readAhead()
 	}
-	rest := s.requests.carry
+	rest := f.carry
 	if len(rest) >= maxInspected {
 		return true
 	}
@@ -91,7 +91,7 @@ func (s *session) mayHoldOneWay() bool {
 		if n < codec.SizeLen || n > len(rest) {
 			return false
 		}
-		if n >= codec.RequestFixedLen && codec.RequestKey(rest) == produceKey {
+		if n >= codec.RequestFixedLen && codec.RequestKey(rest) == codec.KeyProduce {
 			if acks, err := codec.ProduceAcks(rest); err == nil && acks == 0 {
 				return true
 			}
@@ -101,12 +101,12 @@ func (s *session) mayHoldOneWay() bool {
 	return false
 }
 
-// dropsLate reports whether a request must be dropped because its client has left. It may return errNeedMore.
-func (s *session) dropsLate(key int16, head []byte) (bool, error) {
+// drops reports whether a request must be dropped because its client has left. It may return errNeedMore.
+func (d *departure) drops(key int16, head []byte) (bool, error) {
 	switch {
 	case key == saslHandshakeKey, key == saslAuthenticateKey:
 		return false, nil
-	case key == produceKey:
+	case key == codec.KeyProduce:
 		acks, err := codec.ProduceAcks(head)
 		if errors.Is(err, codec.ErrShort) {
 			return false, errNeedMore
@@ -114,9 +114,9 @@ func (s *session) dropsLate(key int16, head []byte) (bool, error) {
 		if err == nil && acks == 0 {
 			return false, nil
 		}
-	case s.departure.presence == clientHalfClosed:
+	case d.presence == clientHalfClosed:
 		return false, nil
 	}
-	s.departure.presence = clientGone // Later responses would be out of order for the client.
+	d.presence = clientGone // Later responses would be out of order for the client.
 	return true, nil
 }

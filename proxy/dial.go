@@ -45,10 +45,22 @@ type brokerLink struct {
 	other Dial
 }
 
-// dial waits for a turn and opens the broker connection, off the loop. certificate is for Endpoint.Identities.
-func (s *session) dial(certificate *tls.Certificate) {
+// dialing is the way of a session to an open broker connection. It may lead to several brokers in turn.
+type dialing struct {
+	// certificate is for Endpoint.Identities.
+	certificate *tls.Certificate
+	// left is how many further brokers may be tried.
+	left int
+	// requests are all that the last broker has got. The next one gets them again.
+	requests []byte
+	// queued is how long the session has waited for its turn. That counts as the broker's silence, or else the sessions
+	// of a burst would find a frozen broker out one window after the other.
+	queued time.Duration
+}
+
+// start waits for a turn and opens the session's first broker connection, off the loop.
+func (d *dialing) start(s *session) {
 	dial := s.dialer()
-	next := failover{certificate: certificate, left: maxFailovers}
 	broker, timeout := s.brokerName(), s.opts().DialTimeout
 	var link brokerLink
 	var mine *turn
@@ -58,25 +70,25 @@ func (s *session) dial(certificate *tls.Certificate) {
 		began := now()
 		var deadline time.Time
 		mine, deadline = s.endpoint.pacer.await(ctx, broker, shareOf(s.peer), timeout)
-		next.queued = now().Sub(began)
+		d.queued = now().Sub(began)
 		ctx, cancel := context.WithDeadline(ctx, deadline)
 		defer cancel()
 		connect := func(ctx context.Context) (net.Conn, error) {
 			defer mine.noteConnected()
 			return dial(ctx)
 		}
-		link, err = s.endpoint.dialBroker(ctx, connect, s.peer, s.local, next)
+		link, err = d.connect(ctx, s, connect)
 		if err == nil && s.endpoint.BrokerTLS != nil {
 			mine.acknowledge()
 		}
-		took = now().Sub(began) - next.queued
+		took = now().Sub(began) - d.queued
 		return err
 	}, func(err error) {
-		if s.departure.presence == clientHalfClosed && took < slowDial && next.queued < turnLifetime {
+		if s.departure.presence == clientHalfClosed && took < slowDial && d.queued < turnLifetime {
 			s.departure.presence = clientPresent
 		}
 		s.turn = mine
-		s.adopt(link, next, err)
+		d.adopt(s, link, err)
 		if !s.expectsQuickResponse() {
 			s.turn.release()
 			s.turn = nil
@@ -101,37 +113,49 @@ func (s *session) expectsQuickResponse() bool {
 	return s.state == stateOpen && first != nil && repeatable(first.key) && s.awaitsResponse()
 }
 
-// redial opens the connection to a broker that replaces another one. The session has had its turn already.
-func (s *session) redial(dial Dial, next failover) {
-	var link brokerLink
-	s.offLoop(s.opts().DialTimeout, func(ctx context.Context) (err error) {
-		link, err = s.endpoint.dialBroker(ctx, dial, s.peer, s.local, next)
-		return err
-	}, func(err error) { s.adopt(link, next, err) })
+// replaceBroker closes the broker connection, and dials another one.
+func (d *dialing) replaceBroker(s *session, other Dial) {
+	s.turn.release()
+	s.broker.Close()
+	s.state = stateDialing
+	s.requests.limited = false
+	s.responses.limited = false
+	s.responses.begun = false
+	d.redial(s, other)
+	if s.client.HungUp() {
+		s.departure.event(s, reactor.Edges{HungUp: true}) // That event has come already, and will not come again.
+	}
 }
 
-// adopt takes the result of dial or redial.
-func (s *session) adopt(link brokerLink, next failover, err error) {
-	if link.other != nil && next.left > 0 && s.state != stateEnded {
-		next.left--
-		next.queued = 0
-		s.redial(link.other, next)
+// redial opens the connection to a broker that replaces another one. The session has had its turn already.
+func (d *dialing) redial(s *session, dial Dial) {
+	var link brokerLink
+	s.offLoop(s.opts().DialTimeout, func(ctx context.Context) (err error) {
+		link, err = d.connect(ctx, s, dial)
+		return err
+	}, func(err error) { d.adopt(s, link, err) })
+}
+
+// adopt takes the result of start or redial.
+func (d *dialing) adopt(s *session, link brokerLink, err error) {
+	if link.other != nil && d.left > 0 && s.state != stateEnded {
+		d.left--
+		d.queued = 0
+		d.redial(s, link.other)
 		return
 	}
 
-	s.brokerRefused = refusedOf(link.conn)
-	s.watched, _ = link.conn.(dialed.Watched)
-	s.node, _ = link.conn.(dialed.Node)
-	s.reroute = nil
-	if s.node != nil && next.left > 0 && s.node.Doubted(s.loop.now) {
-		s.reroute = &failover{certificate: next.certificate}
+	s.health.refused = refusedOf(link.conn)
+	s.health.watched, _ = link.conn.(dialed.Watched)
+	s.nodeRoute.node, _ = link.conn.(dialed.Node)
+	s.nodeRoute.reroute = nil
+	if d.left > 0 && s.nodeRoute.doubted(s.loop.now) {
+		s.nodeRoute.reroute = &dialing{certificate: d.certificate}
 	}
-	if replaceable, ok := link.conn.(dialed.Replaceable); ok && next.left > 0 {
-		next.conn = replaceable
-		next.since = s.loop.server.sys.now()
-		s.failover = &next
+	if replaceable, ok := link.conn.(dialed.Replaceable); ok && d.left > 0 {
+		s.failover = &failover{conn: replaceable, dialing: *d, since: s.loop.server.sys.now()}
 	}
-	s.dialed(link.socket, next.requests, err)
+	d.open(s, link.socket, err)
 }
 
 // refusedOf returns the function to call if the broker refuses TLS, or nil.
@@ -177,11 +201,11 @@ func (s *session) dialFailed(err error) {
 	s.end(reasonDial, err)
 }
 
-// dialed is the end of dial. repeated are the requests that an earlier broker has got.
-func (s *session) dialed(socket reactor.Socket, repeated []byte, err error) {
+// open lets the bytes flow through the dialed socket, or ends the session.
+func (d *dialing) open(s *session, socket reactor.Socket, err error) {
 	now := s.loop.server.sys.now()
 	switch {
-	case s.state == stateEnded, err == nil && s.endIfOverdue(now):
+	case s.state == stateEnded, err == nil && s.departure.endIfOverdue(s, now):
 		if err == nil {
 			s.broker.Open(s.loop.reactor, socket, s)
 			s.broker.Close()
@@ -211,7 +235,7 @@ func (s *session) dialed(socket reactor.Socket, repeated []byte, err error) {
 	if s.requests.stall == stallDial {
 		s.requests.stall = stallNone
 	}
-	s.broker.Write(repeated)
+	s.broker.Write(d.requests)
 	s.client.AssumeReadable() // The dial may have overtaken the event for the rest of the first request.
 	s.advance(&s.requests)
 	if s.state != stateEnded {
@@ -220,17 +244,16 @@ func (s *session) dialed(socket reactor.Socket, repeated []byte, err error) {
 	}
 }
 
-// dialBroker opens a broker connection: PROXY protocol header and TLS included.
-func (e *endpoint) dialBroker(
-	ctx context.Context, dial Dial, peer, local net.Addr, next failover,
-) (link brokerLink, err error) {
+// connect opens a broker connection: PROXY protocol header and TLS included. It runs off the loop.
+func (d *dialing) connect(ctx context.Context, s *session, dial Dial) (link brokerLink, err error) {
+	e := s.endpoint
 	c, err := dial(ctx)
 	if err != nil {
 		return link, err
 	}
 	link.conn = c
 	if e.SendProxy != SendProxyOff {
-		if err = sendHeader(ctx, c, e.SendProxy, peer, local); err != nil {
+		if err = sendHeader(ctx, c, e.SendProxy, s.peer, s.local); err != nil {
 			_ = c.Close()
 			return link, fmt.Errorf("send PROXY protocol header: %w", link.noteClose(err))
 		}
@@ -247,7 +270,7 @@ func (e *endpoint) dialBroker(
 	defer cancel()
 	other := make(chan Dial, 1)
 	if replaceable, ok := c.(dialed.Replaceable); ok {
-		watch := time.AfterFunc(silentHandshake-next.queued, func() {
+		watch := time.AfterFunc(silentHandshake-d.queued, func() {
 			other <- replaceable.AwaitFrozen(ctx)
 			cancel()
 		})
@@ -255,7 +278,7 @@ func (e *endpoint) dialBroker(
 	}
 
 	at := c.RemoteAddr()
-	link.socket, err = e.brokerHandshake(ctx, c, name, next.certificate)
+	link.socket, err = e.brokerHandshake(ctx, c, name, d.certificate)
 	if err == nil {
 		return link, nil
 	}

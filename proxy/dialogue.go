@@ -55,7 +55,7 @@ func startDialogue(s *session, size int, work func(context.Context, replica.Roun
 		defer expire()
 		failed = work(ctx, send)
 	}, func() ([]byte, error) {
-		s.lookups.abandoned += len(d.waiting)
+		s.lookups.abandoned += int32(len(d.waiting))
 		s.lookup = nil
 		if failed != nil || s.state != stateOpen {
 			return nil, failed

@@ -154,7 +154,7 @@ func TestTwoBytesMakeRoomDuringTheDial(t *testing.T) {
 
 // The broker cannot respond to an incomplete request, so such a session must not keep its turn to dial.
 func TestIncompleteFirstRequestsKeepNoTurn(t *testing.T) {
-	frame := request(apiVersionsKey, 0, 1, make([]byte, 100)...)
+	frame := request(codec.KeyApiVersions, 0, 1, make([]byte, 100)...)
 	for _, sent := range []int{2, codec.RequestFixedLen + 1, len(frame) - 1} {
 		t.Run(fmt.Sprint(sent), func(t *testing.T) {
 			s := newServerWithoutTicks(t, newEcho(t).dial, rewrite.Rules{})

@@ -69,7 +69,7 @@
 // # ListOffsets -6
 //
 // A ListOffsets request with -6 is taken out of the flow of requests. The session stops reading from the client,
-// and sends the lookups of a pendingupload.Machine on the broker connection. It gives the broker's responses to the
+// and a machineLookup sends the lookups of a pendingupload.Machine to the broker. It gives the responses to the
 // machine, and writes the machine's response to the client. The lookups use the same FIFO as the earlier exchanges,
 // so the responses stay in order. A large request is processed off the loop. Both flows of the session stop meanwhile
 // (session.work), so the machine needs no lock.
@@ -104,6 +104,6 @@
 // # Which goroutine
 //
 // Everything exported is safe for concurrent use unless its comment says otherwise.
-// Unexported methods of loop, session and flow are for the loop's goroutine only, except
-// loop.post, loop.await and loop.stop.
+// Unexported methods of loop, flow, session and the session's parts are for the loop's goroutine only, except
+// loop.post, loop.await, loop.stop and those whose comment says otherwise.
 package proxy

@@ -62,14 +62,6 @@ func (s *session) endIfStuck() {
 	}
 }
 
-// beginDormancy makes a new session dormant if its first bytes cannot be a request. With TLS, the next tick finds that out.
-func (s *session) beginDormancy(a *arrival) {
-	if a.scant {
-		s.dormant = true
-		s.loop.server.admission.countDormant(shareOf(s.peer), 1)
-	}
-}
-
 // noteDormancy brings s.dormant and the count in admission up to date. It runs at each tick, before a session is displaced,
 // and at its end, so requests do not pay for it.
 func (s *session) noteDormancy() {

@@ -185,7 +185,7 @@ func TestDrainDoesNotWaitForClientsThatStay(t *testing.T) {
 	mustWrite(t, c, request(3, 1, 1))
 	mustRead(t, c)
 	drained := draining(s, context.Background())
-	awaitSession(t, s, "the session is closing", func(se *session) bool { return se.state == stateClosing && !se.delivering() })
+	awaitSession(t, s, "the session is closing", func(se *session) bool { return se.state == stateClosing && !se.ending.delivering(se) })
 	tickAfter(t, s, closingTimeout)
 	if err := <-drained; err != nil {
 		t.Fatal(err)

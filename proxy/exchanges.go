@@ -41,13 +41,6 @@ type exchange struct {
 	patient bool
 }
 
-// authenticated reports whether a response to this exchange proves that the broker has authenticated the client, or
-// requires no authentication. Before authentication, a broker refuses everything except ApiVersions and the SASL
-// exchanges (SaslServerAuthenticator).
-func (e *exchange) authenticated() bool {
-	return e.handling != handleToken && e.key != apiVersionsKey && e.key != saslHandshakeKey && e.key != saslAuthenticateKey
-}
-
 // exchanges is the FIFO of requests without a response on one broker connection. A broker
 // works on one request of a connection at a time and responds in order. The zero value is
 // empty.

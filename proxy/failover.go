@@ -5,12 +5,10 @@ package proxy
 
 import (
 	"context"
-	"crypto/tls"
 	"time"
 
 	"tiergate/codec"
 	"tiergate/internal/tcp"
-	"tiergate/proxy/reactor"
 	"tiergate/upstream/dialed"
 )
 
@@ -34,24 +32,18 @@ const (
 
 // failover is the state of a session whose broker has not begun a response yet.
 type failover struct {
-	conn        dialed.Replaceable
-	certificate *tls.Certificate
-	// left is how many further brokers may be tried.
-	left int
-	// requests are all that the broker has got, and since is when it got the first.
-	requests []byte
-	since    time.Time
-	// queued is how long the session has waited for its turn. That counts as the broker's silence, or else the sessions
-	// of a burst would find a frozen broker out one window after the other.
-	queued time.Duration
+	conn dialed.Replaceable
+	// dialing has led to conn. Its requests are all that the broker has got, and since is when it got the first.
+	dialing dialing
+	since   time.Time
 	// cancel ends AwaitFrozen. It is nil until that has begun.
 	cancel context.CancelFunc
 }
 
-// disarmFailover makes the session stay with its broker.
-func (s *session) disarmFailover() {
-	if s.failover != nil && s.failover.cancel != nil {
-		s.failover.cancel()
+// disarm makes the session stay with its broker. f may be nil.
+func (f *failover) disarm(s *session) {
+	if f != nil && f.cancel != nil {
+		f.cancel()
 	}
 	s.failover = nil
 }
@@ -59,12 +51,12 @@ func (s *session) disarmFailover() {
 // repeatable reports whether clients begin with an API. A broker responds to these requests at once, and none of them
 // does harm if two brokers get it.
 func repeatable(key int16) bool {
-	return key == apiVersionsKey || key == codec.KeyMetadata || key == saslHandshakeKey
+	return key == codec.KeyApiVersions || key == codec.KeyMetadata || key == saslHandshakeKey
 }
 
 // takes reports whether a request can be repeated.
 func (f *failover) takes(key int16, head []byte) bool {
-	return repeatable(key) && len(f.requests)+frameLen(head) <= maxRepeated
+	return repeatable(key) && len(f.dialing.requests)+frameLen(head) <= maxRepeated
 }
 
 // awaits reports whether a request that will be kept has not arrived whole.
@@ -74,37 +66,22 @@ func (f *failover) awaits(key int16, head []byte) bool {
 
 func frameLen(head []byte) int { return codec.SizeLen + int(codec.Size(head)) }
 
-// keepForFailover keeps a request that is sent to the broker. After one that cannot be repeated, the
-// session stays with its broker.
-func (s *session) keepForFailover(key int16, head []byte) {
-	f := s.failover
+// keep keeps a request that is sent to the broker. After one that cannot be repeated, the session stays with its broker.
+func (f *failover) keep(s *session, key int16, head []byte) {
 	if !f.takes(key, head) {
-		s.disarmFailover()
+		f.disarm(s)
 		return
 	}
-	if len(f.requests) == 0 {
+	if len(f.dialing.requests) == 0 {
 		f.since = s.loop.server.sys.now()
 	}
-	f.requests = append(f.requests, head[:frameLen(head)]...)
+	f.dialing.requests = append(f.dialing.requests, head[:frameLen(head)]...)
 }
 
-// reportHeard tells the dialer if the broker has sent bytes since the last call, and reports whether it has.
-func (s *session) reportHeard() bool {
-	if s.responses.input.bytes == s.reported {
-		return false
-	}
-	s.reported = s.responses.input.bytes
-	if s.watched != nil && s.responses.begun {
-		s.watched.Responded()
-	}
-	return true
-}
-
-// failOverIfSilent begins to find out whether a broker that takes long is frozen. The session keeps waiting for the
-// broker meanwhile.
-func (s *session) failOverIfSilent() {
-	f := s.failover
-	if f == nil || f.cancel != nil || len(f.requests) == 0 || s.loop.now.Sub(f.since)+f.queued < silentResponse {
+// runIfFrozen begins to find out whether a broker that takes long is frozen. The session keeps waiting for the
+// broker meanwhile. f may be nil.
+func (f *failover) runIfFrozen(s *session) {
+	if f == nil || f.cancel != nil || len(f.dialing.requests) == 0 || s.loop.now.Sub(f.since)+f.dialing.queued < silentResponse {
 		return
 	}
 
@@ -116,61 +93,68 @@ func (s *session) failOverIfSilent() {
 		other = f.conn.AwaitFrozen(ctx)
 		return nil
 	}, func(error) {
-		if other != nil && s.failover == f && s.mayFailOver() {
-			s.failOver(other)
+		if other != nil && s.failover == f && f.possible(s) {
+			f.run(s, other)
 		}
 	})
+}
+
+// possible reports whether the kept requests are all that has happened in the session. f may be nil.
+func (f *failover) possible(s *session) bool {
+	ending := s.requests.done || s.responses.done || s.ending.protocolErr != nil || s.leaving()
+	return f != nil && s.state == stateOpen && !ending && s.responses.input.bytes == 0
+}
+
+// run replaces the broker connection, and repeats the requests.
+func (f *failover) run(s *session, other Dial) {
+	f.disarm(s)
+	next := &dialing{certificate: f.dialing.certificate, left: f.dialing.left - 1, requests: f.dialing.requests}
+	next.replaceBroker(s, other)
+}
+
+// brokerHealth tells the dialer how the session's broker behaves.
+type brokerHealth struct {
+	// refused is the result of NodeConn.Refused; it may be nil.
+	refused func()
+	// watched is set if the dialer wants to know. reported is the number of the broker's bytes at the last report.
+	watched  dialed.Watched
+	reported uint64
+}
+
+// reportHeard tells the dialer if the broker has sent bytes since the last call, and reports whether it has.
+func (h *brokerHealth) reportHeard(responses *flow) bool {
+	if responses.input.bytes == h.reported {
+		return false
+	}
+	h.reported = responses.input.bytes
+	if h.watched != nil && responses.begun {
+		h.watched.Responded()
+	}
+	return true
 }
 
 // unanswered reports whether a close of the broker connection would now be a forwarder's refusal. A broker responds
 // to every ApiVersions request, whereas it may close at other requests, for example if SASL is missing. It also closes
 // a connection that has been silent for connections.max.idle.ms.
-func (s *session) unanswered() bool {
-	if s.watched == nil || s.responses.input.bytes > 0 || s.requests.done {
+func (h *brokerHealth) unanswered(s *session) bool {
+	if h.watched == nil || s.responses.input.bytes > 0 || s.requests.done {
 		return false
 	}
 	if !s.requests.begun {
 		return s.loop.now.Sub(s.times.dialed) < slowRefusal
 	}
 	first := s.exchanges.oldest()
-	return first != nil && first.key == apiVersionsKey
+	return first != nil && first.key == codec.KeyApiVersions
 }
 
 // closedAtOnce treats a forwarder's refusal like a dial that was refused.
-func (s *session) closedAtOnce() {
-	err := s.watched.ClosedAtOnce(tcp.ErrClosedAtOnce)
-	if s.mayFailOver() {
-		s.failOver(s.failover.conn.Redial)
+func (h *brokerHealth) closedAtOnce(s *session) {
+	err := h.watched.ClosedAtOnce(tcp.ErrClosedAtOnce)
+	if f := s.failover; f.possible(s) {
+		f.run(s, f.conn.Redial)
 		return
 	}
 	s.broker.Close()
 	s.state = stateDialing
 	s.dialFailed(err)
-}
-
-// mayFailOver reports whether the kept requests are all that has happened in the session.
-func (s *session) mayFailOver() bool {
-	ending := s.requests.done || s.responses.done || s.ending.protocolErr != nil || s.leaving()
-	return s.failover != nil && s.state == stateOpen && !ending && s.responses.input.bytes == 0
-}
-
-// failOver replaces the broker connection, and repeats the requests.
-func (s *session) failOver(other Dial) {
-	f := s.failover
-	s.disarmFailover()
-	s.replaceBroker(other, failover{certificate: f.certificate, left: f.left - 1, requests: f.requests})
-}
-
-// replaceBroker closes the broker connection, and dials another one.
-func (s *session) replaceBroker(other Dial, next failover) {
-	s.turn.release()
-	s.broker.Close()
-	s.state = stateDialing
-	s.requests.limited = false
-	s.responses.limited = false
-	s.responses.begun = false
-	s.redial(other, next)
-	if s.client.HungUp() {
-		s.eventDuringDial(reactor.Edges{HungUp: true}) // That event has come already, and will not come again.
-	}
 }

@@ -64,7 +64,7 @@ func TestSilentBrokersAreReplaced(t *testing.T) {
 	s := newServer(t, inTurn(&reports, newFrozen(t), newFrozen(t), newEcho(t)), rewrite.Rules{PendingUpload: rewrite.PendingUploadOff})
 	client := connect(t, s)
 	metadata := request(codec.KeyMetadata, 1, 2)
-	mustWrite(t, client, request(apiVersionsKey, 0, 1), metadata[:13])
+	mustWrite(t, client, request(codec.KeyApiVersions, 0, 1), metadata[:13])
 	awaitSession(t, s, "a part of the second request has arrived", func(se *session) bool { return len(se.requests.carry) == 13 })
 	mustWrite(t, client, metadata[13:])
 	wantEcho(t, client, 1)
@@ -141,7 +141,7 @@ func TestEndOfTheBrokerBeforeItsFirstResponse(t *testing.T) {
 				tc.end(c)
 			})
 			client := connect(t, newServer(t, b.dial, rewrite.Rules{}))
-			mustWrite(t, client, request(apiVersionsKey, 0, 1))
+			mustWrite(t, client, request(codec.KeyApiVersions, 0, 1))
 			if err := ending(t, client); !errors.Is(err, tc.want) {
 				t.Errorf("the client's connection ended with %v, want %v", err, tc.want)
 			}

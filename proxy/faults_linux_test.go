@@ -264,7 +264,7 @@ func fakeExchange(f *fakeSystem, client, broker *fakeSocket, sent, reply []byte)
 // Frames that cannot be understood, at every place where that is found out, end their
 // session for the right reason, and nothing of it is left.
 func TestBrokenFramesEverywhere(t *testing.T) {
-	versionsRequest := request(apiVersionsKey, 3, 1, 0, 1, 1, 0)
+	versionsRequest := request(codec.KeyApiVersions, 3, 1, 0, 1, 1, 0)
 	versions := responseFrame(1, versionsResponse(3, 10))
 	small := append(request(2, 11, 2), 0xff, 0xff)
 	codec.PutSize(small)
@@ -322,7 +322,7 @@ func brokenHandshake() []byte {
 // reaches the client, though the request cannot be understood.
 func TestResponseBeforeALargeBadRequest(t *testing.T) {
 	f, _, client, broker := oneSession(t, 1<<20)
-	fakeExchange(f, client, broker, request(apiVersionsKey, 3, 1, 0, 1, 1, 0), responseFrame(1, versionsResponse(3, 10)))
+	fakeExchange(f, client, broker, request(codec.KeyApiVersions, 3, 1, 0, 1, 1, 0), responseFrame(1, versionsResponse(3, 10)))
 	fakeExchange(f, client, broker, request(30, 1, 2), response(2))
 	client.read(1 << 20)
 	client.arrive(append(request(30, 1, 3), largeAndBad()...))
@@ -342,7 +342,7 @@ func TestResponseBeforeALargeBadRequest(t *testing.T) {
 func TestShutdownDuringWork(t *testing.T) {
 	j := &journal{}
 	f, s, client, broker := oneSession(t, 1<<20, loggingTo(j))
-	fakeExchange(f, client, broker, request(apiVersionsKey, 3, 1, 0, 1, 1, 0), responseFrame(1, versionsResponse(3, 10)))
+	fakeExchange(f, client, broker, request(codec.KeyApiVersions, 3, 1, 0, 1, 1, 0), responseFrame(1, versionsResponse(3, 10)))
 	client.arrive(largeAndBad())
 	f.round()
 	s.cancel()
@@ -399,7 +399,7 @@ func largeAndBad() []byte {
 // Work off the loop that has not begun when its session ends does not begin.
 func TestWorkOfASessionThatHasEnded(t *testing.T) {
 	f, s, client, broker := oneSession(t, 1<<20, func(o *Options) { o.Loops = 1 })
-	fakeExchange(f, client, broker, request(apiVersionsKey, 3, 1, 0, 1, 1, 0), responseFrame(1, versionsResponse(3, 10)))
+	fakeExchange(f, client, broker, request(codec.KeyApiVersions, 3, 1, 0, 1, 1, 0), responseFrame(1, versionsResponse(3, 10)))
 	req, _ := largeLookup()
 	client.arrive(req)
 	f.round()

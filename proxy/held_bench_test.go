@@ -69,7 +69,7 @@ func loopHeld(b *testing.B, n int) (longest time.Duration) {
 	var over atomic.Bool
 	go func() {
 		defer over.Store(true)
-		_, _ = c.Write(request(apiVersionsKey, 3, 1, 0, 1, 1, 0))
+		_, _ = c.Write(request(codec.KeyApiVersions, 3, 1, 0, 1, 1, 0))
 		_, _ = readFrame(c)
 		_, _ = c.Write(pendingRequest(2, n))
 		size := make([]byte, codec.SizeLen)

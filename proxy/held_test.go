@@ -25,7 +25,7 @@ import (
 // response is flexible, except for ApiVersions.
 func responseFrame(id int32, resp kmsg.Response) []byte {
 	b := response(id)
-	if resp.IsFlexible() && resp.Key() != apiVersionsKey {
+	if resp.IsFlexible() && resp.Key() != codec.KeyApiVersions {
 		b = append(b, 0)
 	}
 	b = resp.AppendTo(b)

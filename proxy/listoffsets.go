@@ -51,16 +51,16 @@ func (s *session) listOffsets(frame []byte) ([]byte, error) {
 // serveListOffsets is listOffsets for a request that needs no further conversion. version is the one that the client
 // used.
 func (s *session) serveListOffsets(frame []byte, version int16) ([]byte, error) {
+	r := listOffsetsRequest{version: version, converted: version != codec.RequestVersion(frame)}
 	if len(frame) <= largeFrame {
-		// Closures passed to s.work escape to the heap. Most requests are small and need none.
-		r := listOffsetsRequest{version: version}
 		if err := r.parse(s, frame); err != nil {
 			return nil, err
 		}
 		return r.start(s)
 	}
-	r := listOffsetsRequest{version: version}
-	return s.work(&s.requests, len(frame), func() error { return r.parse(s, frame) }, func() ([]byte, error) { return r.start(s) })
+	// Closures passed to s.work escape to the heap. They get a copy, so that small requests allocate nothing.
+	large := r
+	return s.work(&s.requests, len(frame), func() error { return large.parse(s, frame) }, func() ([]byte, error) { return large.start(s) })
 }
 
 // listOffsetsRequest is the result of Conversation.ListOffsets, with the version that the client used.
@@ -75,7 +75,6 @@ type listOffsetsRequest struct {
 
 // parse decides what becomes of the request. It may run off the loop.
 func (r *listOffsetsRequest) parse(s *session, frame []byte) (err error) {
-	r.converted = r.version != codec.RequestVersion(frame)
 	if r.step, r.frame, r.machine, err = s.conversation.ListOffsets(frame); err != nil {
 		return fmt.Errorf("list offsets request: %w", err)
 	}

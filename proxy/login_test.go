@@ -112,9 +112,9 @@ func TestDoubtedBrokerIsVerifiedBeforeTheLoginEnds(t *testing.T) {
 
 // After a refusal, a request of tiergate's would make the broker close before the client has its error.
 func TestRefusedLoginIsNotHeld(t *testing.T) {
-	s := session{sasl: saslState{isLast: lastTokenOf("OAUTHBEARER")}}
+	sasl := saslState{isLast: lastTokenOf("OAUTHBEARER")}
 	for _, refusal := range []kmsg.SASLAuthenticateResponse{{ErrorCode: 58}, {SASLAuthBytes: []byte(`{"status":"invalid_token"}`)}} {
-		if s.completesLogin(exchange{handling: handleAuthenticate}, responseFrame(1, &refusal)) {
+		if sasl.completes(exchange{handling: handleAuthenticate}, responseFrame(1, &refusal)) {
 			t.Errorf("%+v counts as the end of a login", refusal)
 		}
 	}

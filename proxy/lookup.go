@@ -14,10 +14,6 @@ import (
 	"tiergate/rewrite/pendingupload"
 )
 
-// apiVersionsKey is the API key of ApiVersions; its version 0 is what every broker
-// supports (KIP-511, KIP-896).
-const apiVersionsKey = 18
-
 // lookup is work for which a session stalls the client's requests, and sends its own to the broker. It is a
 // versionsLookup, machineLookup, relayedLookup or dialogue.
 type lookup interface {
@@ -93,7 +89,7 @@ type lookupRequests struct {
 	// lastID is the correlation id of the latest lookup request.
 	lastID int32
 	// abandoned is the number of upcoming responses that must be dropped, because nobody waits for them any more.
-	abandoned int
+	abandoned int32
 }
 
 // send sends a lookup request. The request has the client's client id, but a correlation id that the proxy chooses.
@@ -129,10 +125,10 @@ func startVersionsLookup(s *session, frame []byte) error {
 		return fmt.Errorf("list offsets request: %w", err)
 	}
 	out := make([]byte, codec.RequestFixedLen, codec.RequestFixedLen+2+len(clientID))
-	binary.BigEndian.PutUint16(out[4:], apiVersionsKey)
+	binary.BigEndian.PutUint16(out[4:], uint16(codec.KeyApiVersions)) // Every broker supports version 0 (KIP-511, KIP-896).
 	out = codec.AppendNullableString(out, codec.Classic, clientID)
 	codec.PutSize(out)
-	s.lookups.send(s, pendingupload.Lookup{Key: apiVersionsKey, Version: 0, Frame: out})
+	s.lookups.send(s, pendingupload.Lookup{Key: codec.KeyApiVersions, Version: 0, Frame: out})
 	s.beginLookup(&versionsLookup{lookupState: lookupState{size: int64(len(frame))}, waiting: bytes.Clone(frame)})
 	return nil
 }

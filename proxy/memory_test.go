@@ -49,7 +49,7 @@ func versionsThenSilence(responded int) func(*net.TCPConn) {
 			}
 			id := codec.RequestCorrelationID(frame)
 			switch {
-			case codec.RequestKey(frame) == apiVersionsKey:
+			case codec.RequestKey(frame) == codec.KeyApiVersions:
 				_, err = c.Write(responseFrame(id, versionsResponse(codec.RequestVersion(frame), 10)))
 			case responded > 0:
 				responded--
@@ -66,7 +66,7 @@ func versionsThenSilence(responded int) func(*net.TCPConn) {
 func greet(t *testing.T, s *Server) *net.TCPConn {
 	t.Helper()
 	c := connect(t, s)
-	mustWrite(t, c, request(apiVersionsKey, 3, 1, 0, 1, 1, 0))
+	mustWrite(t, c, request(codec.KeyApiVersions, 3, 1, 0, 1, 1, 0))
 	mustRead(t, c)
 	mustWrite(t, c, request(30, 1, 2))
 	mustRead(t, c)
@@ -81,7 +81,7 @@ func TestLargeRequestBeforeAuthentication(t *testing.T) {
 		func(o *Options) { o.MaxUnauthenticatedBytes = 1000 })
 	big := append(sized(1001-codec.SizeLen), request(2, 11, 3)[codec.SizeLen:]...)
 	early := connect(t, s)
-	mustWrite(t, early, request(apiVersionsKey, 3, 1, 0, 1, 1, 0))
+	mustWrite(t, early, request(codec.KeyApiVersions, 3, 1, 0, 1, 1, 0))
 	mustRead(t, early)
 	mustWrite(t, early, big)
 	_ = ending(t, early)
@@ -112,7 +112,7 @@ func TestHalfSentFramesStopNobody(t *testing.T) {
 			t.Fatalf("%d bytes are kept, %d are the limit", total, limit)
 		}
 		small := greet(t, s)
-		mustWrite(t, small, request(apiVersionsKey, 3, 4, 0, 1, 1, 0))
+		mustWrite(t, small, request(codec.KeyApiVersions, 3, 4, 0, 1, 1, 0))
 		compare(t, "a small response", mustRead(t, small), responseFrame(4, versionsResponse(3, 11)))
 		small.Close()
 	}
@@ -136,10 +136,10 @@ func TestFrameWaitsForRoom(t *testing.T) {
 	s := newServerWithoutTicks(t, newBroker(t, p.serve).dial, rewrite.Rules{},
 		func(o *Options) { o.MaxBufferedBytes = int64(len(frame)) * 4 })
 	first := connect(t, s)
-	mustWrite(t, first, request(apiVersionsKey, 3, 1, 0, 1, 1, 0))
+	mustWrite(t, first, request(codec.KeyApiVersions, 3, 1, 0, 1, 1, 0))
 	awaitSession(t, s, "a frame is being collected", func(se *session) bool { return len(se.responses.frame.partial) == p.cut })
 	second := connect(t, s)
-	mustWrite(t, second, request(apiVersionsKey, 3, 1, 0, 1, 1, 0))
+	mustWrite(t, second, request(codec.KeyApiVersions, 3, 1, 0, 1, 1, 0))
 	await(t, "the second waits", func() bool { return s.account.waiting.Load() == 1 })
 	p.second <- struct{}{}
 	p.second <- struct{}{}
@@ -154,7 +154,7 @@ func TestFrameWaitsForRoom(t *testing.T) {
 func TestSmallFrameNeedsNoRoom(t *testing.T) {
 	s := newServerWithoutTicks(t, newBroker(t, versionsThenSilence(0)).dial, rewrite.Rules{})
 	c := connect(t, s)
-	mustWrite(t, c, request(apiVersionsKey, 3, 1, 0, 1, 1, 0))
+	mustWrite(t, c, request(codec.KeyApiVersions, 3, 1, 0, 1, 1, 0))
 	mustRead(t, c)
 	others := s.account.limit.Load() * 15 / 16
 	s.account.total.Add(others)
@@ -185,7 +185,7 @@ func TestWaitingIsCountedOnce(t *testing.T) {
 		silence(c)
 	}).dial, rewrite.Rules{})
 	c := greet(t, s)
-	mustWrite(t, c, request(apiVersionsKey, 3, 3, 0, 1, 1, 0))
+	mustWrite(t, c, request(codec.KeyApiVersions, 3, 3, 0, 1, 1, 0))
 	sent <- large[:200_000]
 	list := pendingRequest(5, 12_000)
 	mustWrite(t, c, list[:len(list)-1])
@@ -212,7 +212,7 @@ func TestWaitingLookupIsCounted(t *testing.T) {
 	const n, bytesPerPartition = 2000, 12 // see package pendingupload
 	s := newServer(t, newBroker(t, versionsThenSilence(0)).dial, rewrite.Rules{})
 	c := connect(t, s)
-	mustWrite(t, c, request(apiVersionsKey, 3, 1, 0, 1, 1, 0))
+	mustWrite(t, c, request(codec.KeyApiVersions, 3, 1, 0, 1, 1, 0))
 	mustRead(t, c)
 	mustWrite(t, c, pendingRequest(2, n))
 	awaitSession(t, s, "the lookups are sent", func(se *session) bool { return se.exchanges.len() == 4 && !se.broker.HasUnsent() })
@@ -247,7 +247,7 @@ func TestLookupsAreBounded(t *testing.T) {
 		return got > n*12 && got <= limit
 	})
 	small := connect(t, s)
-	mustWrite(t, small, request(apiVersionsKey, 3, 1, 0, 1, 1, 0))
+	mustWrite(t, small, request(codec.KeyApiVersions, 3, 1, 0, 1, 1, 0))
 	mustRead(t, small)
 }
 
@@ -427,7 +427,7 @@ func progressCases() []progressCase {
 			j := &journal{}
 			s := newServerWithoutTicks(t, newBroker(t, versionsThenSilence(0)).dial, rewrite.Rules{}, loggingTo(j))
 			c := connect(t, s)
-			mustWrite(t, c, request(apiVersionsKey, 3, 1, 0, 1, 1, 0))
+			mustWrite(t, c, request(codec.KeyApiVersions, 3, 1, 0, 1, 1, 0))
 			mustRead(t, c)
 			mustWrite(t, c, pendingRequest(2, 1))
 			awaitSession(t, s, "the lookups are under way", func(se *session) bool { return se.lookup != nil && se.exchanges.len() == 4 })
@@ -604,7 +604,7 @@ func TestLookupBehindTheEndOfTheBroker(t *testing.T) {
 		_, _ = io.Copy(io.Discard, c)
 	}).dial, rewrite.Rules{}, func(o *Options) { o.MaxInflight = 2 })
 	c := connect(t, s)
-	mustWrite(t, c, request(apiVersionsKey, 3, 1, 0, 1, 1, 0))
+	mustWrite(t, c, request(codec.KeyApiVersions, 3, 1, 0, 1, 1, 0))
 	mustRead(t, c)
 	mustWrite(t, c, request(30, 1, 2), request(30, 1, 3), pendingRequest(4, 1))
 	awaitSession(t, s, "its limit is reached", func(se *session) bool { return se.requests.stall == stallInflight })
@@ -636,7 +636,7 @@ func TestLargeLookup(t *testing.T) {
 	})
 	s := newServer(t, b.dial, rewrite.Rules{})
 	c := connect(t, s)
-	mustWrite(t, c, request(apiVersionsKey, 3, 1, 0, 1, 1, 0), request(30, 1, 2), pendingRequest(3, n), request(30, 1, 4), pendingRequest(5, n))
+	mustWrite(t, c, request(codec.KeyApiVersions, 3, 1, 0, 1, 1, 0), request(30, 1, 2), pendingRequest(3, n), request(30, 1, 4), pendingRequest(5, n))
 	compare(t, "versions", mustRead(t, c), responseFrame(1, versionsResponse(3, 11)))
 	compare(t, "before", mustRead(t, c), response(2))
 	for _, id := range []int32{3, 5} {
@@ -666,7 +666,7 @@ func TestLargeLookup(t *testing.T) {
 func respondToLookup(frame []byte) []byte {
 	id, version := codec.RequestCorrelationID(frame), codec.RequestVersion(frame)
 	switch codec.RequestKey(frame) {
-	case apiVersionsKey:
+	case codec.KeyApiVersions:
 		return responseFrame(id, versionsResponse(version, 10))
 	case 2:
 		req := kmsg.NewPtrListOffsetsRequest()

@@ -457,7 +457,7 @@ func (w *world) request(p *pair) {
 		req, reply := w.produce(p, 1)
 		pass(req, reply, reply)
 	case 4:
-		pass(request(apiVersionsKey, 3, p.ids, 0, 1, 1, 0), responseFrame(p.ids, versionsResponse(3, w.broker.max)), responseFrame(p.ids, versionsResponse(3, 11)))
+		pass(request(codec.KeyApiVersions, 3, p.ids, 0, 1, 1, 0), responseFrame(p.ids, versionsResponse(3, w.broker.max)), responseFrame(p.ids, versionsResponse(3, 11)))
 	case 5:
 		w.requestMetadata(p, pass)
 	case 6, 7, 8:
@@ -749,7 +749,7 @@ func (w *world) brokerTakes(p *pair, frame []byte) {
 		if !p.crazy {
 			p.replies = append(p.replies, p.forward[0].reply...)
 			p.due = p.forward[0].end
-			p.served = p.served || len(p.forward[0].reply) > 0 && codec.RequestKey(frame) != apiVersionsKey
+			p.served = p.served || len(p.forward[0].reply) > 0 && codec.RequestKey(frame) != codec.KeyApiVersions
 		}
 		p.forward = p.forward[1:]
 		return

@@ -20,7 +20,7 @@ import (
 // newProduce is a Produce request of a version that nobody knows yet, with acks where version
 // 13 has it.
 func newProduce(id int32, acks byte) []byte {
-	frame := request(produceKey, codec.ProduceKnown+1, id)
+	frame := request(codec.KeyProduce, codec.ProduceKnown+1, id)
 	// An empty tag section of the header, no transactional id, acks.
 	return frameOf(append(frame[codec.SizeLen:], 0, 0, acks, acks)...)
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"tiergate/codec"
 	"tiergate/rewrite"
 )
 
@@ -49,7 +50,7 @@ func TestClientsThatLeaveAMutualHandshake(t *testing.T) {
 		"without a certificate": {},
 		"with a wrong one":      {cert: stranger, warning: "the client's certificate"},
 		"without, but a request": {
-			request: request(apiVersionsKey, 0, 1, make([]byte, 20)...), warning: "the client sent no certificate",
+			request: request(codec.KeyApiVersions, 0, 1, make([]byte, 20)...), warning: "the client sent no certificate",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -147,16 +147,16 @@ func (s *session) tick() {
 	s.requests.frame.slow = true
 	s.responses.frame.slow = true
 	s.forgetCost()
-	if s.state == stateDialing && s.endIfOverdue(s.loop.now) {
+	if s.state == stateDialing && s.departure.endIfOverdue(s, s.loop.now) {
 		return
 	}
 	if s.ending.held {
 		s.shutBroker()
 	}
-	s.linger()
+	s.ending.linger(s)
 	s.requests.noteStall()
 	s.responses.noteStall()
-	if !s.ending.deadline.IsZero() && !s.loop.now.Before(s.ending.deadline) && !s.delivering() {
+	if !s.ending.deadline.IsZero() && !s.loop.now.Before(s.ending.deadline) && !s.ending.delivering(s) {
 		why := reasonLinger
 		if s.state == stateClosing {
 			why = s.ending.reason
@@ -170,9 +170,9 @@ func (s *session) tick() {
 	if s.state != stateOpen {
 		return
 	}
-	if !s.reportHeard() {
-		s.failOverIfSilent()
-		s.seekNode()
+	if !s.health.reportHeard(&s.responses) {
+		s.failover.runIfFrozen(s)
+		s.nodeRoute.seek(s)
 	}
 	if s.endpoint.route.expired(s.loop.now) {
 		s.end(reasonDrained, nil)

@@ -101,7 +101,7 @@ func randomVisit(r *rand.Rand) visit {
 		v.bytes = append(v.bytes, [][]byte{
 			record(100+id, r.IntN(100)), record(100+id, r.IntN(100)), record(100+id, r.IntN(12_000)),
 			produce(9, id, 1, nil, nil, make([]byte, r.IntN(12_000))), produce(3, id, -1, nil, nil, nil),
-			request(apiVersionsKey, 0, id), request(codec.KeyMetadata, 1, id), request(19, 2, id),
+			request(codec.KeyApiVersions, 0, id), request(codec.KeyMetadata, 1, id), request(19, 2, id),
 		}[r.IntN(8)]...)
 	}
 	if r.IntN(3) == 0 {
@@ -231,7 +231,7 @@ func TestDrainAwaitsTheDialOfARecord(t *testing.T) {
 // A client repeats the requests that have got no response, so a late delivery would double its writes.
 func TestRequestsOfAClientThatLeftDuringTheDial(t *testing.T) {
 	const timeout = 5 * time.Second
-	oneWay, acked, versions := record(1, 10), produce(9, 2, -1, nil, nil, nil), request(apiVersionsKey, 0, 3)
+	oneWay, acked, versions := record(1, 10), produce(9, 2, -1, nil, nil, nil), request(codec.KeyApiVersions, 0, 3)
 	login := slices.Concat(request(saslHandshakeKey, 1, 4, 0, 5, 'P', 'L', 'A', 'I', 'N'), request(saslAuthenticateKey, 0, 5))
 	large := record(6, 300_000)
 	closes, resets := (*fakeSocket).end, (*fakeSocket).cut

@@ -55,21 +55,18 @@ func (r *replicaState) claim(s *session) *replica.Follower {
 	return r.follower
 }
 
-// fetch takes a Fetch request that was collected. What it returns goes to the broker.
-func (r *replicaState) fetch(s *session, frame []byte) []byte {
-	if r.follower == nil && !replica.FromReplica(frame) {
+// fetch takes a Fetch request that was collected. What it returns goes to the broker. A Fetch that the Follower must
+// inspect is sent only afterwards.
+func (r *replicaState) fetch(s *session, collected []byte) []byte {
+	if r.follower == nil && !replica.FromReplica(collected) {
 		r.consumer = true
 	}
-	if r.consumer || r.claim(s).Passes(frame) {
-		r.forwardFetch(s, frame, nil)
-		return frame
+	if r.consumer || r.claim(s).Passes(collected) {
+		r.forwardFetch(s, collected, nil)
+		return collected
 	}
-	r.checkFetch(s, bytes.Clone(frame))
-	return nil
-}
 
-// checkFetch lets the Follower inspect a Fetch, and then sends the Fetch to the broker.
-func (r *replicaState) checkFetch(s *session, frame []byte) {
+	frame := bytes.Clone(collected)
 	var edits *replica.Edits
 	startDialogue(s, len(frame), func(ctx context.Context, send replica.RoundTrip) (err error) {
 		edits, err = r.follower.Fetch(ctx, send, frame)
@@ -80,6 +77,7 @@ func (r *replicaState) checkFetch(s *session, frame []byte) {
 		s.broker.WriteOwned(frame)
 		return nil, nil
 	})
+	return nil
 }
 
 // forwardFetch adds a Fetch to the exchanges. A follower waits for each response, so only one Fetch at a time has

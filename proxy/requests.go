@@ -11,9 +11,6 @@ import (
 	"tiergate/rewrite"
 )
 
-// produceKey is the API key of Produce.
-const produceKey = 0
-
 // requestHandler reads what the client sends.
 type requestHandler struct{ *session }
 
@@ -26,7 +23,7 @@ func (s requestHandler) open(head []byte) (part, error) {
 		s.requests.stall = stallInflight
 		return 0, errStalled
 	case s.sasl.tokens != tokensNone:
-		if taken, err := s.token(head); taken || err != nil {
+		if taken, err := s.sasl.token(&s.exchanges, head); taken || err != nil {
 			return partPass, err
 		}
 	}
@@ -35,19 +32,19 @@ func (s requestHandler) open(head []byte) (part, error) {
 	}
 	e := exchangeOf(head)
 	if s.departure.presence != clientPresent {
-		if drops, err := s.dropsLate(e.key, head); drops || err != nil {
+		if drops, err := s.departure.drops(e.key, head); drops || err != nil {
 			return partSkim, err
 		}
 	}
 	if s.failover != nil && s.failover.awaits(e.key, head) {
 		return 0, errNeedMore
 	}
-	if s.node != nil && e.authenticated() && s.node.Doubted(s.loop.now) {
-		s.verifyNode(nil)
+	if e.authenticated() && s.nodeRoute.doubted(s.loop.now) {
+		s.nodeRoute.verify(s.session, nil)
 		return 0, errStalled
 	}
-	if e.key == apiVersionsKey || !s.requests.begun {
-		s.identify(head)
+	if e.key == codec.KeyApiVersions || !s.requests.begun {
+		s.names.identify(s.session, head)
 	}
 	request, response, err := s.treatment(e, head)
 	if err != nil {
@@ -63,7 +60,7 @@ func (s requestHandler) open(head []byte) (part, error) {
 	case rewrite.Opaque:
 	}
 	if s.failover != nil {
-		s.keepForFailover(e.key, head)
+		s.failover.keep(s.session, e.key, head)
 	}
 	if request == rewrite.Hold {
 		s.requested(e, head)
@@ -71,14 +68,14 @@ func (s requestHandler) open(head []byte) (part, error) {
 	}
 	switch e.key {
 	case saslHandshakeKey:
-		if err := s.beginLogin(&e, head); err != nil {
+		if err := s.sasl.begin(s.session, &e, head); err != nil {
 			return 0, err
 		}
 	case saslAuthenticateKey:
 		if s.sasl.isLast != nil {
 			e.handling = handleAuthenticate
 		}
-	case produceKey:
+	case codec.KeyProduce:
 		responds, err := s.produce(&e, head)
 		if err != nil {
 			return 0, err
@@ -109,7 +106,7 @@ func (s requestHandler) openLate(head []byte) (part, error) {
 	if err := s.requests.least(head, codec.RequestFixedLen); err != nil {
 		return 0, err
 	}
-	if e := exchangeOf(head); e.key == produceKey && e.version <= codec.ProduceKnown {
+	if e := exchangeOf(head); e.key == codec.KeyProduce && e.version <= codec.ProduceKnown {
 		responds, err := s.produce(&e, head)
 		if err != nil {
 			return 0, err
@@ -185,7 +182,7 @@ func (s requestHandler) produce(e *exchange, head []byte) (responds bool, err er
 // a response, the guess can be trusted.
 const maxSilent = 1024
 
-// collected takes a ListOffsets request, a Fetch that may be a follower's, or a request that dropsLate has chosen.
+// collected takes a ListOffsets request, a Fetch that may be a follower's, or a request that departure.drops has chosen.
 func (s requestHandler) collected(frame []byte, _ int64) ([]byte, error) {
 	if s.departure.presence == clientGone {
 		return nil, nil

@@ -25,11 +25,11 @@ type responseHandler struct{ *session }
 // open matches the response with the oldest exchange.
 func (s responseHandler) open(head []byte) (part, error) {
 	if !s.responses.begun {
-		s.disarmFailover()
+		s.failover.disarm(s.session)
 		s.turn.acknowledge()
 		s.turn = nil
-		if s.watched != nil {
-			s.watched.Responded()
+		if s.health.watched != nil {
+			s.health.watched.Responded()
 		}
 	}
 	e := s.exchanges.oldest()
@@ -40,7 +40,7 @@ func (s responseHandler) open(head []byte) (part, error) {
 		s.exchanges.skip(codec.ResponseCorrelationID(head))
 		e = s.exchanges.oldest()
 	}
-	if e == nil || e.key != apiVersionsKey && e.handling != handleLookup {
+	if e == nil || e.key != codec.KeyApiVersions && e.handling != handleLookup {
 		s.markServed()
 	}
 	if e != nil && e.authenticated() {
@@ -122,13 +122,13 @@ func (s responseHandler) collected(frame []byte, more int64) ([]byte, error) {
 		return s.lookups.receive(s.session, e, frame)
 	case handleHandshake:
 		s.passes(e.key)
-		s.saslResponded(frame)
+		s.sasl.responded(s.session, frame)
 		return frame, nil
 	case handleAuthenticate:
 		s.passes(e.key)
-		return s.verifyBeforeLogin(e, frame), nil
+		return s.nodeRoute.verifyBeforeLogin(s.session, e, frame), nil
 	case handleToken:
-		return s.verifyBeforeLogin(e, frame), nil
+		return s.nodeRoute.verifyBeforeLogin(s.session, e, frame), nil
 	case handlePass, handleRewrite, handleFront, handleWalk:
 	}
 	var out []byte
@@ -141,7 +141,7 @@ func (s responseHandler) collected(frame []byte, more int64) ([]byte, error) {
 		s.passes(e.key)
 		out, unmapped, err = s.conversation.Response(e.key, e.version, frame)
 	}
-	if e.key == apiVersionsKey && s.conversation.Support() == rewrite.SupportNone {
+	if e.key == codec.KeyApiVersions && s.conversation.Support() == rewrite.SupportNone {
 		s.endpoint.warnNoLookups()
 	}
 	s.unmapped(unmapped)

@@ -25,6 +25,13 @@ const (
 // saslAuthenticateFlexible is the first version of SaslAuthenticate with tagged fields.
 const saslAuthenticateFlexible = 2
 
+// authenticated reports whether a response to this exchange proves that the broker has authenticated the client, or
+// requires no authentication. Before authentication, a broker refuses everything except ApiVersions and the SASL
+// exchanges (SaslServerAuthenticator).
+func (e *exchange) authenticated() bool {
+	return e.handling != handleToken && e.key != codec.KeyApiVersions && e.key != saslHandshakeKey && e.key != saslAuthenticateKey
+}
+
 // tokens says whether frames are raw SASL tokens now.
 type tokens uint8
 
@@ -49,9 +56,9 @@ type saslState struct {
 	isLast func(token []byte) bool
 }
 
-// beginLogin takes a SaslHandshake request. It may return errNeedMore.
-func (s *session) beginLogin(e *exchange, head []byte) error {
-	doubted := s.node != nil && !s.seen.authenticated && s.node.Doubted(s.loop.now)
+// begin takes a SaslHandshake request. It may return errNeedMore.
+func (a *saslState) begin(s *session, e *exchange, head []byte) error {
+	doubted := !s.seen.authenticated && s.nodeRoute.doubted(s.loop.now)
 	if e.version != 0 && !doubted {
 		return nil
 	}
@@ -60,11 +67,11 @@ func (s *session) beginLogin(e *exchange, head []byte) error {
 		return err
 	}
 	if doubted {
-		s.sasl.isLast = lastTokenOf(mechanism)
+		a.isLast = lastTokenOf(mechanism)
 	}
 	if e.version == 0 {
 		// What follows the response has other frames than this request: wait for it.
-		s.sasl.next = tokensOf(mechanism)
+		a.next = tokensOf(mechanism)
 		s.requests.stall = stallHandshake
 		e.handling = handleHandshake
 	}
@@ -86,10 +93,10 @@ func lastTokenOf(mechanism string) func(token []byte) bool {
 	return nil
 }
 
-// completesLogin reports whether a whole response tells the client that it is logged in.
-func (s *session) completesLogin(e exchange, frame []byte) bool {
+// completes reports whether a whole response tells the client that it is logged in.
+func (a *saslState) completes(e exchange, frame []byte) bool {
 	if e.handling == handleToken {
-		return s.sasl.isLast(frame[codec.SizeLen:])
+		return a.isLast(frame[codec.SizeLen:])
 	}
 	c := codec.NewCursor(frame, codec.EncodingOf(e.version, saslAuthenticateFlexible))
 	c.Skip(codec.ResponseFixedLen)
@@ -97,7 +104,7 @@ func (s *session) completesLogin(e exchange, frame []byte) bool {
 	errorCode := c.Int16()
 	_ = c.String() // the error message
 	token := c.Bytes()
-	return c.Err() == nil && errorCode == 0 && s.sasl.isLast(token)
+	return c.Err() == nil && errorCode == 0 && a.isLast(token)
 }
 
 // saslMechanism returns the mechanism of a SaslHandshake request of version 0 or 1.
@@ -125,15 +132,15 @@ func tokensOf(mechanism string) tokens {
 	return tokensMany
 }
 
-// saslResponded takes the response to a handshake of version 0: only success is followed
+// responded takes the response to a handshake of version 0: only success is followed
 // by tokens.
-func (s *session) saslResponded(frame []byte) {
+func (a *saslState) responded(s *session, frame []byte) {
 	if len(frame) < codec.ResponseFixedLen+2 || binary.BigEndian.Uint16(frame[codec.ResponseFixedLen:]) != 0 {
-		s.sasl.next = tokensNone
+		a.next = tokensNone
 		return
 	}
-	s.sasl.tokens = s.sasl.next
-	s.sasl.next = tokensNone
+	a.tokens = a.next
+	a.next = tokensNone
 	// A token may be empty.
 	s.requests.limits.Min = 0
 	s.responses.limits.Min = 0
@@ -143,9 +150,9 @@ func (s *session) saslResponded(frame []byte) {
 // The first byte of a Kafka request is the high byte of its key: zero for every key
 // below 256. SCRAM and OAUTHBEARER tokens begin with a letter or 0x01, those of GSSAPI
 // with 0x60 or 0x05; a PLAIN token does begin with zero, but there is exactly one.
-func (s *session) isToken(head []byte) (bool, error) {
+func (a *saslState) isToken(head []byte) (bool, error) {
 	switch {
-	case s.sasl.tokens == tokensOne || codec.Size(head) == 0:
+	case a.tokens == tokensOne || codec.Size(head) == 0:
 		return true, nil
 	case len(head) <= codec.SizeLen:
 		return false, errNeedMore
@@ -156,21 +163,21 @@ func (s *session) isToken(head []byte) (bool, error) {
 // token passes a client's token, or ends the exchange of tokens at the first request.
 // A token that is known to get a response is entered in the exchanges. The last one of GSSAPI
 // gets none, so there the broker's tokens are recognised by no exchange being open.
-func (s *session) token(head []byte) (is bool, err error) {
-	is, err = s.isToken(head)
+func (a *saslState) token(q *exchanges, head []byte) (is bool, err error) {
+	is, err = a.isToken(head)
 	if err != nil {
 		return false, err
 	}
 	switch {
 	case !is:
-		s.sasl.tokens, s.sasl.brokerTokens = tokensNone, false
-	case s.sasl.tokens == tokensOne:
-		s.sasl.tokens = tokensNone
-		s.exchanges.push(exchange{handling: handleToken})
-	case s.sasl.tokens == tokensPaired:
-		s.exchanges.push(exchange{handling: handleToken})
+		a.tokens, a.brokerTokens = tokensNone, false
+	case a.tokens == tokensOne:
+		a.tokens = tokensNone
+		q.push(exchange{handling: handleToken})
+	case a.tokens == tokensPaired:
+		q.push(exchange{handling: handleToken})
 	default:
-		s.sasl.brokerTokens = true
+		a.brokerTokens = true
 	}
 	return is, nil
 }

@@ -334,7 +334,7 @@ func (l *loop) drain() {
 	for s := range l.sessions {
 		l.guard(s, func() {
 			if s.state == stateDialing {
-				if !s.mayHoldOneWay() { // The client would never repeat such a record.
+				if !s.requests.mayHoldOneWay() { // The client would never repeat such a record.
 					s.end(reasonDrained, nil)
 				}
 				return

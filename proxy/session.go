@@ -13,7 +13,6 @@ import (
 	"tiergate/proxy/identity"
 	"tiergate/proxy/reactor"
 	"tiergate/rewrite"
-	"tiergate/upstream/dialed"
 )
 
 // state is where a session is in its life.
@@ -49,19 +48,10 @@ type session struct {
 	cancel context.CancelFunc
 
 	client, broker reactor.Conn
-	// brokerRefused is the result of NodeConn.Refused; it may be nil.
-	brokerRefused func()
-	// watched is set if the dialer wants to know how the broker behaves. reported is the number of the broker's bytes
-	// at the last report.
-	watched  dialed.Watched
-	reported uint64
-	// node is set if the broker connection is for one node, and seeking while seekNode works off the loop.
-	node    dialed.Node
-	seeking bool
+	health         brokerHealth
+	nodeRoute      nodeRoute
 	// failover is set while another broker may still take the place of this one.
 	failover *failover
-	// reroute is set if the broker was doubted from the start. It is for one more dial: see mayReroute.
-	reroute *failover
 	// turn is set while the session waits for the first response of a plaintext broker: see pacing.go.
 	turn *turn
 	// requests flow from client to broker, responses the other way.
@@ -74,19 +64,18 @@ type session struct {
 	replica replicaState
 	// offLoops is the number of offLoop calls that have not finished.
 	offLoops int
-	// pastCost is the part of cost that is not recent.
+	// pastCost is the part of the session's CPU time that is not recent: see recentCost.
 	pastCost uint64
 
 	// dormant is set while admission counts the session as dormant.
-	dormant bool
-	state   state
-	seen    milestones
-	sasl    saslState
-	names   clientNames
-	times   activity
-	memory  usage
-	ending  closeState
-
+	dormant   bool
+	state     state
+	seen      milestones
+	sasl      saslState
+	names     clientNames
+	times     activity
+	memory    usage
+	ending    closeState
 	departure departure
 }
 
@@ -156,9 +145,13 @@ func newSession(l *loop, a *arrival) {
 	s.requests.input.bytes = uint64(len(a.prefix))
 	l.count.bytes[PeerClient] += uint64(len(a.prefix))
 	s.account()
-	s.beginDormancy(a)
+	if a.scant { // Its first bytes cannot be a request. With TLS, the next tick finds that out.
+		s.dormant = true
+		l.server.admission.countDormant(shareOf(s.peer), 1)
+	}
 	if !s.endIfRevoked() { // by a reload during its handshake
-		s.dial(a.certificate)
+		first := &dialing{certificate: a.certificate, left: maxFailovers}
+		first.start(s)
 	}
 }
 
@@ -180,7 +173,7 @@ func (s *session) event(c *reactor.Conn, e reactor.Edges) {
 		return
 	}
 	if s.state == stateDialing {
-		s.eventDuringDial(e)
+		s.departure.event(s, e)
 		return
 	}
 	moved := s.loop.reactor.Moved()
@@ -259,26 +252,20 @@ func (s *session) step(f *flow, limit int) int {
 	return moved
 }
 
-// afterWork updates the memory account and the poller after each piece of work for the session.
+// afterWork updates the memory account after each piece of work, and tells the reactor which events the session awaits.
 func (s *session) afterWork() {
 	if s.state == stateEnded {
 		return
 	}
 	s.account()
-	if err := s.watch(); err != nil {
-		s.end(reasonShortage, err)
-	}
-}
-
-// watch tells the reactor to report only the events that the session waits for.
-func (s *session) watch() error {
 	if s.state == stateDialing {
-		return nil // nothing is known of the client's bytes yet
+		return // nothing is known of the client's bytes yet
 	}
 	if err := s.requests.watch(); err != nil {
-		return err
+		s.end(reasonShortage, err)
+	} else if err := s.responses.watch(); err != nil {
+		s.end(reasonShortage, err)
 	}
-	return s.responses.watch()
 }
 
 // markServed records that a response has begun.

@@ -60,14 +60,14 @@ func (f *flow) resetEarly(err error) bool {
 	if f.sender != PeerBroker || s.seen.served || s.state != stateOpen {
 		return false
 	}
-	return errors.Is(err, syscall.ECONNRESET) || errors.Is(err, reactor.ErrClosed) && s.unanswered()
+	return errors.Is(err, syscall.ECONNRESET) || errors.Is(err, reactor.ErrClosed) && s.health.unanswered(s)
 }
 
 // fail ends the session after a protocol error in a flow. If the client sent the invalid bytes, its earlier requests
 // are still served, as a broker would serve them.
 func (s *session) fail(f *flow, err error) {
-	if errors.Is(err, errBrokerReset) && s.unanswered() {
-		s.closedAtOnce()
+	if errors.Is(err, errBrokerReset) && s.health.unanswered(s) {
+		s.health.closedAtOnce(s)
 		return
 	}
 	s.ending.protocolErr = err
@@ -198,20 +198,20 @@ func (s *session) close(why reason) {
 
 // delivering reports whether a closing session must stay beyond its deadline, because a peer has not received its last
 // bytes. Such a session stays until no byte has moved for LingerTimeout.
-func (s *session) delivering() bool {
+func (c *closeState) delivering(s *session) bool {
 	now := s.loop.now
-	if s.state != stateClosing || now.Sub(s.ending.deadline) >= s.opts().LingerTimeout || s.endpoint.route.expired(now) {
+	if s.state != stateClosing || now.Sub(c.deadline) >= s.opts().LingerTimeout || s.endpoint.route.expired(now) {
 		return false
 	}
 	unread := s.requests.stall == stallNone && s.client.HungUp() && !s.requests.done
-	return unread || s.ending.held || s.client.Delivering() || s.broker.Delivering()
+	return unread || c.held || s.client.Delivering() || s.broker.Delivering()
 }
 
 // linger extends the deadline of a half-closed or closing session while bytes still move. After one side has closed its
 // direction, the other side may take long to read what it was sent. So the session stays for LingerTimeout after the
 // last byte has moved. A close counts even if the proxy has not read it yet, which happens while output to the other
 // side is pending.
-func (s *session) linger() {
+func (c *closeState) linger(s *session) {
 	ended := s.requests.done || s.responses.done || s.client.HungUp() || s.broker.HungUp()
 	if !ended && s.state != stateClosing {
 		return
@@ -219,12 +219,12 @@ func (s *session) linger() {
 	moved := s.requests.input.bytes + s.responses.input.bytes + s.client.Taken() + s.broker.Taken()
 	moved -= uint64(s.client.Unacknowledged() + s.broker.Unacknowledged())
 	switch now := s.loop.now; {
-	case s.state == stateOpen && (moved != s.ending.moved || s.ending.deadline.IsZero()):
-		s.ending.deadline = now.Add(s.opts().LingerTimeout)
-	case s.state == stateClosing && moved != s.ending.moved && now.After(s.ending.deadline):
-		s.ending.deadline = now // delivering measures LingerTimeout from this time.
+	case s.state == stateOpen && (moved != c.moved || c.deadline.IsZero()):
+		c.deadline = now.Add(s.opts().LingerTimeout)
+	case s.state == stateClosing && moved != c.moved && now.After(c.deadline):
+		c.deadline = now // delivering measures LingerTimeout from this time.
 	}
-	s.ending.moved = moved
+	c.moved = moved
 }
 
 // end closes both sockets at once. It may be called in any state.
@@ -271,8 +271,8 @@ func (f *flow) noteTLS(err error) {
 		if with == PeerBroker {
 			s.ending.tlsErr = s.endpoint.explainStandIn(s.ending.tlsErr)
 		}
-		if with == PeerBroker && !f.begun && s.brokerRefused != nil {
-			s.brokerRefused()
+		if with == PeerBroker && !f.begun && s.health.refused != nil {
+			s.health.refused()
 		}
 	case tooManyKeyUpdates(err):
 		s.ending.tlsErr = fmt.Errorf("from the %s: %w", with, errKeyUpdates)

@@ -123,10 +123,10 @@ const maxName = 64
 
 // identify records the client's names from a request. It uses only the bytes that have arrived, because the names
 // are not worth waiting for.
-func (s *session) identify(head []byte) {
+func (n *clientNames) identify(s *session, head []byte) {
 	frame := head[:min(int64(len(head)), codec.SizeLen+int64(codec.Size(head)))]
 	clientID, software, version := codec.ClientNames(frame)
-	s.names = clientNames{shown(clientID), shown(software), shown(version), s.opts().Trace.is(s, clientID)}
+	*n = clientNames{shown(clientID), shown(software), shown(version), s.opts().Trace.is(s, clientID)}
 }
 
 func shown(text []byte) string {

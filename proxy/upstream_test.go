@@ -78,9 +78,9 @@ func (n *simulatedNode) serve(c *net.TCPConn) {
 
 		var body []byte
 		switch key := codec.RequestKey(frame); {
-		case key == apiVersionsKey:
+		case key == codec.KeyApiVersions:
 			versions := kmsg.ApiVersionsResponse{Version: codec.RequestVersion(frame), ApiKeys: []kmsg.ApiVersionsResponseApiKey{
-				{ApiKey: produceKey, MaxVersion: 9},
+				{ApiKey: codec.KeyProduce, MaxVersion: 9},
 				{ApiKey: codec.KeyMetadata, MaxVersion: 9},
 			}}
 			n.versions.Add(1)
