@@ -457,7 +457,7 @@ func (w *world) request(p *pair) {
 		req, reply := w.produce(p, 1)
 		pass(req, reply, reply)
 	case 4:
-		pass(request(apiVersionsKey, 3, p.ids, 0, 1, 1, 0), responseFrame(p.ids, versionsResponse(3, w.broker.max)), responseFrame(p.ids, versionsResponse(3, 11)))
+		pass(request(codec.KeyApiVersions, 3, p.ids, 0, 1, 1, 0), responseFrame(p.ids, versionsResponse(3, w.broker.max)), responseFrame(p.ids, versionsResponse(3, 11)))
 	case 5:
 		w.requestMetadata(p, pass)
 	case 6, 7, 8:
@@ -749,7 +749,7 @@ func (w *world) brokerTakes(p *pair, frame []byte) {
 		if !p.crazy {
 			p.replies = append(p.replies, p.forward[0].reply...)
 			p.due = p.forward[0].end
-			p.served = p.served || len(p.forward[0].reply) > 0 && codec.RequestKey(frame) != apiVersionsKey
+			p.served = p.served || len(p.forward[0].reply) > 0 && codec.RequestKey(frame) != codec.KeyApiVersions
 		}
 		p.forward = p.forward[1:]
 		return
@@ -977,11 +977,11 @@ func (w *world) check() {
 		sum += s.memory.buffered
 		kept := int64(len(s.requests.carry) + len(s.responses.carry) + len(s.requests.frame.partial) + len(s.responses.frame.partial) + s.client.Unsent() + s.broker.Unsent())
 		kept += int64(s.client.State().ReadAhead + s.broker.State().ReadAhead)
-		if s.lookup != nil {
-			kept += int64(len(s.lookup.waiting))
-			if m := s.lookup.machine; m != nil && s.memory.working == 0 {
-				kept += m.Size() / 2
-			}
+		if l, ok := s.lookup.(*versionsLookup); ok {
+			kept += int64(len(l.waiting))
+		}
+		if l, ok := s.lookup.(*machineLookup); ok && s.memory.working == 0 {
+			kept += l.machine.Size() / 2
 		}
 		w.checkMark(&s.requests)
 		w.checkMark(&s.responses)
