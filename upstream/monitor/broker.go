@@ -13,7 +13,6 @@ import (
 
 	"tiergate/upstream/lookup"
 	"tiergate/upstream/monitor/overdue"
-	"tiergate/upstream/monitor/tieredoffsets"
 )
 
 // broker is what the monitor knows of one broker. One goroutine at a time may use it.
@@ -25,7 +24,7 @@ type broker struct {
 	silence silence
 	// segments is the broker itself, except in tests.
 	segments segments
-	reader   *tieredoffsets.Reader
+	reader   *Reader
 	storage  RemoteStorage
 	uploads  Uploads
 	// partitions are the tiered ones that the broker leads in this round.

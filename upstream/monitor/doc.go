@@ -35,7 +35,7 @@
 // topic is not tiered. Otherwise the leader may just not know its uploads.
 //
 // Offsets only grow, and -5 <= -6 <= -1 always holds. The monitor requests them in that order, so the number of
-// pending records is never negative. If a broker does not support -6, upstream/monitor/tieredoffsets computes it.
+// pending records is never negative. If a broker does not support -6, a Reader computes it.
 //
 // # The evidence
 //

@@ -52,7 +52,7 @@ func (b *broker) explainUnavailable(ctx context.Context, partitions []*Partition
 		switch {
 		case storage[p.Topic] == codec.RemoteStorageUnknown:
 			p.Err = errNoConfig
-		case b.reader.ReadsMetadataTopic() && !b.uploads.UploadsReady():
+		case b.reader.readsMetadataTopic() && !b.uploads.UploadsReady():
 			p.Err = errUploadsNotRead
 		}
 	}
@@ -95,7 +95,7 @@ func (b *broker) offset(ctx context.Context, partitions []*Partition, timestamp 
 	if err != nil {
 		return err
 	}
-	derived := timestamp <= codec.LatestTieredTimestamp && b.reader.ReadsMetadataTopic() && b.uploads.UploadsReady()
+	derived := timestamp <= codec.LatestTieredTimestamp && b.reader.readsMetadataTopic() && b.uploads.UploadsReady()
 	for i, p := range partitions {
 		switch {
 		case p.Err != nil:

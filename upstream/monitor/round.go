@@ -12,8 +12,6 @@ import (
 	"slices"
 	"sync"
 	"time"
-
-	"tiergate/upstream/monitor/tieredoffsets"
 )
 
 // round requests everything once. The error is the first of its faults.
@@ -155,7 +153,7 @@ func (m *Monitor) broker(id int32) *broker {
 		b = newBroker(id)
 		b.least = max(b.least, m.settings.FetchBudget)
 		b.storage, b.uploads = m.client, m.opts.Uploads
-		b.reader = tieredoffsets.New(b, b.storage, b.uploads)
+		b.reader = NewReader(b, b.storage, b.uploads)
 		if m.segments != nil {
 			b.segments = m.segments(b)
 		}

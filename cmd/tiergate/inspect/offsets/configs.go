@@ -68,7 +68,7 @@ func (c configs) explain(ctx context.Context, rows []*partitionRow) {
 	}
 }
 
-// ResolveRemoteStorage implements tieredoffsets.RemoteStorage.
+// ResolveRemoteStorage implements monitor.RemoteStorage.
 func (c configs) ResolveRemoteStorage(ctx context.Context, topics []string) map[string]codec.RemoteStorage {
 	c.read(ctx, topics)
 	statuses := make(map[string]codec.RemoteStorage, len(topics))
@@ -78,5 +78,5 @@ func (c configs) ResolveRemoteStorage(ctx context.Context, topics []string) map[
 	return statuses
 }
 
-// ObserveRemoteStorage implements tieredoffsets.RemoteStorage. Nothing is kept for a later table.
+// ObserveRemoteStorage implements monitor.RemoteStorage. Nothing is kept for a later table.
 func (configs) ObserveRemoteStorage([]string) {}

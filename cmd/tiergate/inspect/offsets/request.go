@@ -19,7 +19,7 @@ import (
 	"tiergate/codec"
 	"tiergate/internal/program"
 	"tiergate/upstream/lookup"
-	"tiergate/upstream/monitor/tieredoffsets"
+	"tiergate/upstream/monitor"
 )
 
 // The pause before a partition is read again begins at minPause, and doubles up to maxPause.
@@ -136,7 +136,7 @@ func (s source) readLeader(ctx context.Context, rows []*partitionRow) (reached b
 	leader.release = versions.VersionGuess()
 	leader.listOffsets, _ = versions.LookupMaxKeyVersion(int16(kmsg.ListOffsets))
 	configs := newConfigs(lookup.PausingRequestor{Requestor: brokerOf(s.client, id), Denied: s.denied})
-	if err := s.readColumns(ctx, tieredoffsets.New(brokerOf(s.client, id), configs, nil), rows); err != nil {
+	if err := s.readColumns(ctx, monitor.NewReader(brokerOf(s.client, id), configs, nil), rows); err != nil {
 		fail(err)
 		return !errors.Is(err, context.DeadlineExceeded)
 	}
@@ -150,7 +150,7 @@ func brokerOf(client *bootstrap.Client, id int32) kmsg.Requestor {
 	return lookup.Reconnecting{Requestor: client.Broker(int(id))}
 }
 
-func (s source) readColumns(ctx context.Context, reader *tieredoffsets.Reader, rows []*partitionRow) error {
+func (s source) readColumns(ctx context.Context, reader *monitor.Reader, rows []*partitionRow) error {
 	ids := make([]lookup.Partition, len(rows))
 	for i, r := range rows {
 		ids[i] = r.Partition
@@ -161,7 +161,7 @@ func (s source) readColumns(ctx context.Context, reader *tieredoffsets.Reader, r
 		offsets, err := reader.Read(step, ids, of.timestamp)
 		cancel()
 		latency := time.Since(began)
-		unsupported := errors.Is(err, tieredoffsets.ErrUnsupported)
+		unsupported := errors.Is(err, monitor.ErrUnsupported)
 		if err != nil && !unsupported {
 			return err
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/upstream/monitor/tieredoffsets"
+	"tiergate/upstream/monitor"
 )
 
 // slowLeader is a simulated leader of orders-0, which takes that long for each response.
@@ -38,7 +38,7 @@ func TestCheckWaitsForASlowLeaderButNotForASilentOne(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			options := Options{Check: true, Timeout: 24 * time.Hour}
 			rows := []*partitionRow{row("orders", 0, 0)}
-			err := source{stepTime: options.roundTime()}.readColumns(t.Context(), tieredoffsets.New(slowLeader(latency), nil, nil), rows)
+			err := source{stepTime: options.roundTime()}.readColumns(t.Context(), monitor.NewReader(slowLeader(latency), nil, nil), rows)
 			if !errors.Is(err, want) || err == nil && rows[0].cells[columnEnd].offset != 400 {
 				t.Errorf("responses after %v: error %v, want %v; the row is %q", latency, err, want, rows[0].line())
 			}

@@ -1,7 +1,7 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-package tieredoffsets
+package monitor
 
 import (
 	"context"
@@ -33,7 +33,7 @@ func (b *native) Request(_ context.Context, req kmsg.Request) (kmsg.Response, er
 func TestLongNameFailsOneRead(t *testing.T) {
 	long := strings.Repeat("t", 1<<15)
 	broker := &native{}
-	reader := New(broker, nil, nil)
+	reader := NewReader(broker, nil, nil)
 	for _, step := range []struct {
 		requested, returned string
 		want                error

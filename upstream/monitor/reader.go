@@ -1,11 +1,7 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package tieredoffsets reads the offsets of tiered logs from their leaders, for the upload monitor and for
-// `tiergate offsets`. If a broker does not support -6, the offset is computed as the proxy does for clients: a
-// rewrite.Conversation decides what the broker lacks, and a pendingupload.Machine builds the response from lookups. Only
-// the transport differs: here, a Kafka client waits for each response.
-package tieredoffsets
+package monitor
 
 import (
 	"context"
@@ -24,20 +20,11 @@ import (
 // ErrUnsupported is an offset that a broker of Kafka 3.8 or earlier does not have, and that cannot be computed.
 var ErrUnsupported = errors.New("the broker has no tiered offsets (-5), and they are not read from the topic __remote_log_metadata")
 
-// RemoteStorage tells the remote storage status of topics, as for sessions.
-type RemoteStorage interface {
-	ResolveRemoteStorage(ctx context.Context, topics []string) map[string]codec.RemoteStorage
-	ObserveRemoteStorage(topics []string)
-}
-
-// Uploads knows what is uploaded where brokers have no -5, as for sessions.
-type Uploads interface {
-	UploadsReady() bool
-	ResolveUploads(ctx context.Context, of []pendingupload.Partition) []pendingupload.Uploaded
-	ResolveCurrentUploads(ctx context.Context, of []pendingupload.Partition) []pendingupload.Uploaded
-}
-
-// Reader reads offsets from one broker. One goroutine at a time may use it.
+// Reader reads the offsets of tiered logs from one broker. One goroutine at a time may use it.
+//
+// If the broker does not support -6, the offset is computed as the proxy does for clients: a rewrite.Conversation decides
+// what the broker lacks, and a pendingupload.Machine builds the response from lookups. Only the transport differs: here,
+// a Kafka client waits for each response.
 type Reader struct {
 	broker  kmsg.Requestor
 	storage RemoteStorage
@@ -48,8 +35,8 @@ type Reader struct {
 	listOffsets int16
 }
 
-// New returns a reader that has sent nothing yet. uploads may be nil.
-func New(broker kmsg.Requestor, storage RemoteStorage, uploads Uploads) *Reader {
+// NewReader returns a reader that has sent nothing yet. uploads may be nil.
+func NewReader(broker kmsg.Requestor, storage RemoteStorage, uploads Uploads) *Reader {
 	r := &Reader{broker: broker, storage: storage, uploads: uploads, rules: rewrite.Rules{Uploads: uploads}}
 	r.talk = rewrite.NewConversation(&r.rules)
 	return r
@@ -67,11 +54,11 @@ func (r *Reader) Read(ctx context.Context, partitions []lookup.Partition, timest
 
 // Computes reports whether the broker of the last successful Read lacks -6, so that the reader computes it.
 func (r *Reader) Computes() bool {
-	return r.talk.Support() == rewrite.SupportSynthesised || r.ReadsMetadataTopic()
+	return r.talk.Support() == rewrite.SupportSynthesised || r.readsMetadataTopic()
 }
 
-// ReadsMetadataTopic reports whether that broker also lacks -5, so that the reader takes it from its Uploads.
-func (r *Reader) ReadsMetadataTopic() bool { return r.talk.Support() == rewrite.SupportMetadataTopic }
+// readsMetadataTopic reports whether that broker also lacks -5, so that the reader takes it from its Uploads.
+func (r *Reader) readsMetadataTopic() bool { return r.talk.Support() == rewrite.SupportMetadataTopic }
 
 func (r *Reader) read(ctx context.Context, rows []lookup.Row, timestamp int64) ([]lookup.Offset, error) {
 	if r.talk.Support() == rewrite.SupportUnknown {
