@@ -34,18 +34,18 @@ type attempts remotemetadata.Copies
 
 // findAttempts reads in __remote_log_metadata what leaders have done about the pending records. It reads further back for
 // the partitions that may be late. The topic is optional: without it, the probes stand alone, and some causes are missing.
-func (m *Monitor) findAttempts(ctx context.Context, all []*Partition) {
+func (pr *Prober) findAttempts(ctx context.Context, all []*Partition) {
 	all = where(all, func(p *Partition) bool { return p.Err == nil && !p.untiered() })
-	isLate := func(p *Partition) bool { return p.mayBeLate(m.configs[p.Topic]) }
-	now := m.opts.Now()
-	denied := !m.attemptsAfter.IsZero()
-	if len(all) == 0 || now.Before(m.attemptsAfter) || denied && !slices.ContainsFunc(all, isLate) {
+	isLate := func(p *Partition) bool { return p.mayBeLate(pr.catalog.configs[p.Topic]) }
+	now := pr.opts.Now()
+	denied := !pr.attemptsAfter.IsZero()
+	if len(all) == 0 || now.Before(pr.attemptsAfter) || denied && !slices.ContainsFunc(all, isLate) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, m.timeFor(overdue.LookupRequests, attemptsTime))
+	ctx, cancel := context.WithTimeout(ctx, pr.timeFor(overdue.LookupRequests, attemptsTime))
 	defer cancel()
-	broker := func(id int32) kmsg.Requestor { return m.node(id) }
-	err := m.tail.Read(ctx, counted{m.opts.Client, m.metrics.requests}, broker, func(yield func(remotemetadata.ID, bool) bool) {
+	broker := func(id int32) kmsg.Requestor { return pr.node(id) }
+	err := pr.tail.Read(ctx, counted{pr.opts.Client, pr.requests}, broker, func(yield func(remotemetadata.ID, bool) bool) {
 		for _, p := range all {
 			if !yield(p.metadataID(), isLate(p)) {
 				return
@@ -55,15 +55,16 @@ func (m *Monitor) findAttempts(ctx context.Context, all []*Partition) {
 	switch {
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
 		if !denied {
-			m.opts.Logger.Info("the upload monitor cannot tell failing from hanging copies: grant READ on __remote_log_metadata to the service client")
+			pr.opts.Logger.Info("the upload monitor cannot tell failing from hanging copies: grant READ on __remote_log_metadata to the service client")
 		}
-		m.attemptsAfter = now.Add(attemptsDeniedFor)
+		pr.attemptsAfter = now.Add(attemptsDeniedFor)
 	case err != nil:
-		m.opts.Logger.Debug("the upload monitor cannot read __remote_log_metadata", "error", err)
+		pr.opts.Logger.Debug("the upload monitor cannot read __remote_log_metadata", "error", err)
 	default:
-		m.attemptsAfter = time.Time{}
+		pr.attemptsAfter = time.Time{}
 	}
-	m.addCopies(all, instantOf(m.opts.Now()), func(p *Partition) (remotemetadata.Copies, bool) { return m.tail.Copies(p.metadataID()) })
+	copiesOf := func(p *Partition) (remotemetadata.Copies, bool) { return pr.tail.Copies(p.metadataID()) }
+	addCopies(all, pr.catalog.configs, instantOf(pr.opts.Now()), copiesOf)
 }
 
 func (p *Partition) metadataID() remotemetadata.ID {
@@ -71,7 +72,7 @@ func (p *Partition) metadataID() remotemetadata.ID {
 }
 
 // addCopies adds the latest copies of each partition, and compares each running copy with the others of its leader.
-func (m *Monitor) addCopies(all []*Partition, now instant, copiesOf func(*Partition) (remotemetadata.Copies, bool)) {
+func addCopies(all []*Partition, configs map[string]topicConfig, now instant, copiesOf func(*Partition) (remotemetadata.Copies, bool)) {
 	// Copies are alike if their sizes have the same power of two.
 	type kind struct {
 		leader int32
@@ -89,7 +90,7 @@ func (m *Monitor) addCopies(all []*Partition, now instant, copiesOf func(*Partit
 			k := kindOf(copies.Broker, copies.TookSize)
 			took[k] = append(took[k], copies.Took)
 		}
-		if c := m.configs[p.Topic]; ok && c.known() && !c.copyDisabled && p.backlog.First < p.backlog.LogEnd {
+		if c := configs[p.Topic]; ok && c.known() && !c.copyDisabled && p.backlog.First < p.backlog.LogEnd {
 			p.addAttempts(copies, now)
 		}
 		if p.backlog.copyIsLong() {

@@ -80,7 +80,7 @@ func (b *broker) askBlocker(questions []question, p *Partition, by horizon, offs
 }
 
 // findTransactions asks the coordinators since when the transactions that hold segments back have been open.
-func (m *Monitor) findTransactions(ctx context.Context, all []*Partition) {
+func (pr *Prober) findTransactions(ctx context.Context, all []*Partition) {
 	all = where(all, func(p *Partition) bool {
 		w := p.backlog.Wait
 		return p.Err == nil && w != nil && w.Hold.By == lastStable && !w.Hold.Asked
@@ -88,13 +88,13 @@ func (m *Monitor) findTransactions(ctx context.Context, all []*Partition) {
 	if len(all) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, m.timeFor(overdue.LookupRequests, transactionsTime))
+	ctx, cancel := context.WithTimeout(ctx, pr.timeFor(overdue.LookupRequests, transactionsTime))
 	defer cancel()
 
 	held := map[int64][]*blocker{}
 	var producers []int64
 	for id, partitions := range byLeader(all) {
-		for i, state := range lookup.Producers(ctx, m.node(id), idsOf(partitions)) {
+		for i, state := range lookup.Producers(ctx, pr.node(id), idsOf(partitions)) {
 			h := &partitions[i].backlog.Wait.Hold
 			h.Asked = ctx.Err() == nil
 			for _, producer := range state.Active {
@@ -105,7 +105,7 @@ func (m *Monitor) findTransactions(ctx context.Context, all []*Partition) {
 			}
 		}
 	}
-	for _, t := range lookup.OpenTransactions(ctx, counted{m.opts.Client, m.metrics.requests}, producers) {
+	for _, t := range lookup.OpenTransactions(ctx, counted{pr.opts.Client, pr.requests}, producers) {
 		for _, h := range held[t.ProducerID] {
 			h.Began = instant(t.StartTimestamp)
 			h.TransactionalID = t.TransactionalID

@@ -74,11 +74,11 @@ type connection interface {
 }
 
 // node returns a broker for the requests of this round. That of the last round may be invalid.
-func (m *Monitor) node(id int32) node {
-	if m.clocks[id] == nil {
-		m.clocks[id] = &lookup.FetchClock{}
+func (pr *Prober) node(id int32) node {
+	if pr.clocks[id] == nil {
+		pr.clocks[id] = &lookup.FetchClock{}
 	}
-	return node{m.connect(id), m.metrics.requests, m.clocks[id]}
+	return node{pr.connect(id), pr.requests, pr.clocks[id]}
 }
 
 func (n node) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
@@ -117,8 +117,8 @@ func (b *broker) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, 
 }
 
 // timeFor is overdue.TimeFor for the slowest leader. A silent one does not count.
-func (m *Monitor) timeFor(requests int, least time.Duration) time.Duration {
-	for _, b := range m.brokers {
+func (pr *Prober) timeFor(requests int, least time.Duration) time.Duration {
+	for _, b := range pr.brokers {
 		least = overdue.TimeFor(requests, b.latency, least)
 	}
 	return least

@@ -14,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/upstream/lookup"
-	"tiergate/upstream/monitor/overdue"
 )
 
 // sizesTime bounds one DescribeLogDirs, so that a silent broker without leaders does not hold up a round.
@@ -29,17 +28,6 @@ type LogDir struct {
 	UsableBytes, TotalBytes int64
 }
 
-// LogDirs returns the log directories whose brokers reported their space in the last round, sorted by node and
-// path. Callers must not change them.
-func (m *Monitor) LogDirs() []LogDir {
-	if m == nil {
-		return nil
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.dirs
-}
-
 // LocalBytes returns the size of the log on the leader's disk.
 func (p *Partition) LocalBytes() (bytes int64, known bool) { return p.size, p.sized }
 
@@ -49,22 +37,6 @@ func (p *Partition) PendingBytes() (bytes int64, known bool) {
 		return 0, ok && records == 0
 	}
 	return p.Progress().PendingBytes(p.size, p.LocalLogStart), true
-}
-
-// complete adds the config, the sizes and the age to a sample of the partition.
-func (p *Partition) complete(s *overdue.Sample) {
-	s.Config = p.config
-	s.Oldest = p.Oldest
-	if p.frozen() {
-		s.LogEnd = p.backlog.LogEnd
-	}
-	if !p.sized {
-		return
-	}
-	s.LocalBytes = new(p.size)
-	if bytes, known := p.PendingBytes(); known {
-		s.PendingBytes = &bytes
-	}
 }
 
 // recordBytes returns the mean size of a local record, or 0.

@@ -27,7 +27,7 @@ func (i instantly) fetch(ctx context.Context, questions []question, to horizon, 
 func TestProbe(t *testing.T) {
 	t.Parallel()
 	b := emptyBed(t, map[string]string{"segment.bytes": "100"})
-	b.segments = nil
+	b.prober.segments = nil
 	for range 3 {
 		b.produce(b.clock.Add(-time.Hour))
 	}
@@ -43,8 +43,8 @@ func TestProbe(t *testing.T) {
 		b.clock = b.clock.Add(30 * time.Second)
 		b.rounds(1)
 	}
-	beyond := []question{{Partition: b.Partitions()[0], offset: 1000}}
-	if got, err := b.brokers[0].fetch(t.Context(), beyond, logEnd, 1, searchWait); err != nil || len(got.failed) != 1 {
+	beyond := []question{{Partition: b.Last().Partitions[0], offset: 1000}}
+	if got, err := b.prober.brokers[0].fetch(t.Context(), beyond, logEnd, 1, searchWait); err != nil || len(got.failed) != 1 {
 		t.Errorf("an offset out of range: %d failed partitions, %v; want 1", len(got.failed), err)
 	}
 }
@@ -63,10 +63,10 @@ func TestThrottledProbeProvesNothing(t *testing.T) {
 		resp.ThrottleMillis = 1
 		return resp, nil, true
 	})
-	leader := b.brokers[0]
+	leader := b.prober.brokers[0]
 	leader.segments = leader
 	leader.allow(t.Context(), fetchesPerRound, documentedBytes, time.Hour)
-	if _, err := leader.spend(t.Context(), []question{{Partition: b.Partitions()[0]}}, logEnd, 1, confirmWait); !errors.Is(err, errThrottled) || leader.left() {
+	if _, err := leader.spend(t.Context(), []question{{Partition: b.Last().Partitions[0]}}, logEnd, 1, confirmWait); !errors.Is(err, errThrottled) || leader.left() {
 		t.Errorf("%v, and further requests: %t; want %v, and none", err, leader.left(), errThrottled)
 	}
 }

@@ -108,7 +108,7 @@ func largeBed(b *testing.B, v sim.Version, outage bool) *bed {
 		topics = append(topics, topic)
 	}
 	of := newBed(b, sim.Options{Version: v, Brokers: 30, Topics: topics}, Options{ByTopic: true})
-	of.segments = nil
+	of.prober.segments = nil
 	for i := 0; outage && i < 200_000; i++ {
 		if err := of.cluster.Roll(topics[i/100].Name, int32(i%100)); err != nil {
 			b.Fatal(err)

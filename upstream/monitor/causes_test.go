@@ -22,7 +22,7 @@ import (
 // closedBed has a closed segment in t-0.
 func closedBed(t *testing.T) *bed {
 	b := emptyBed(t, nil)
-	b.segments = func(of *broker) segments { return probed{of, &probeResult{closed: true}} }
+	b.prober.segments = func(of *broker) segments { return probed{of, &probeResult{closed: true}} }
 	b.produce(b.clock, b.clock)
 	return b
 }
@@ -106,8 +106,8 @@ func TestTransactionAtFirstLook(t *testing.T) {
 		time.Minute: "a closed segment waits for the end of a transaction, and it is not known yet for how long",
 	} {
 		b := closedBed(t)
-		closed := b.segments
-		b.segments = func(of *broker) segments { return unstable{closed(of)} }
+		closed := b.prober.segments
+		b.prober.segments = func(of *broker) segments { return unstable{closed(of)} }
 		b.control(kmsg.DescribeProducers, func(req kmsg.Request) kmsg.Response {
 			resp := req.ResponseKind().(*kmsg.DescribeProducersResponse)
 			resp.Topics = []kmsg.DescribeProducersResponseTopic{{Topic: "t", Partitions: []kmsg.DescribeProducersResponseTopicPartition{{
@@ -131,7 +131,7 @@ func TestTransactionAtFirstLook(t *testing.T) {
 		b.after(0)
 		b.wantSummary("it is unknown whether 1 partition is overdue: t-0: " + want)
 		b.after(3 * time.Minute)
-		if v := b.Partitions()[0].Verdict(); v.State != overdue.Overdue || v.Cause != overdue.OpenTransaction || v.TransactionalID != "job" {
+		if v := b.Last().Partitions[0].Verdict(); v.State != overdue.Overdue || v.Cause != overdue.OpenTransaction || v.TransactionalID != "job" {
 			t.Errorf("after 3 minutes: %+v", v)
 		}
 	}
@@ -163,11 +163,11 @@ func TestNearlyFullDisk(t *testing.T) {
 	b.wantLogged("no longer nearly full", 1)
 }
 
-// A tracker also sees partitions without remote storage. Their records are not pending, but they are not uploaded either.
+// RoundOf also sees partitions without remote storage. Their records are not pending, but they are not uploaded either.
 func TestTieringIsSwitchedOn(t *testing.T) {
 	const end = 100
 	round := func(storage codec.RemoteStorage, pendingUpload int64) *Partition {
-		return partitionOf(overdue.Sample{
+		return partitionOf(Sample{
 			Config: overdue.Topic{RemoteStorage: storage}, Offsets: &overdue.Offsets{LatestTiered: -1, PendingUpload: pendingUpload, End: end},
 		})
 	}
@@ -205,7 +205,7 @@ func TestFrozenHighWatermarkWithAFullISR(t *testing.T) {
 
 func TestQuotaIsNamed(t *testing.T) {
 	b := emptyBed(t, nil)
-	b.segments = nil
+	b.prober.segments = nil
 	b.produce(b.clock)
 	if err := b.cluster.Roll("t", 0); err != nil { // or the simulation would delay the request
 		t.Fatal(err)
@@ -216,7 +216,7 @@ func TestQuotaIsNamed(t *testing.T) {
 		return resp
 	})
 	b.after(0)
-	if gap := b.Partitions()[0].Verdict().Gap; gap != overdue.Throttled {
+	if gap := b.Last().Partitions[0].Verdict().Gap; gap != overdue.Throttled {
 		t.Errorf("the gap is %d, want %d", gap, overdue.Throttled)
 	}
 }

@@ -5,6 +5,15 @@
 // each partition it reports the earliest pending upload offset (ListOffsets timestamp -6), the latest tiered offset
 // (-5), the end of the log (-1), the number of pending records, and the age of the oldest pending record.
 //
+// # The types
+//
+// A Prober runs one round, without locks, and returns a Round, which never changes. Its catalog knows the topics, and it
+// has a broker for each node. A Monitor repeats the rounds, lets its surveyor work between them, and publishes the last
+// Round for the metrics and the status page.
+//
+// `tiergate offsets` shows each offset with its own error, also of topics without remote storage. So it requests the offsets
+// itself, with Placements, a Reader and ReadTopics. If it needs verdicts, it passes the offsets to Prober.RoundOf.
+//
 // # One round
 //
 //	Metadata               of the monitored topics, from any broker

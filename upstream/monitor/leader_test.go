@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"tiergate/cache/tiered"
+	"tiergate/upstream/lookup"
 	"tiergate/upstream/monitor/overdue"
 )
 
@@ -74,7 +75,7 @@ func (c scene) build() *site {
 		s.outageFrom, s.outageTo = s.now+minute, s.now+minute+c.outage
 	}
 	s.noMetadata, s.noSizes, s.latency = c.noMetadata, c.noSizes, c.latency
-	s.settings.FetchBudget = c.fetchBudget
+	s.fetchBudget = c.fetchBudget
 
 	// A partition gets a batch at least every 10 s, unless its segment would then exceed 1 GB.
 	perSegment := min(max(int64(c.period()/(10*second)), 10), 1e9/c.batch)
@@ -126,11 +127,12 @@ func (c scene) build() *site {
 
 // sighting is one round of the monitor, with the truth at its start.
 type sighting struct {
-	at       instant
-	due      []instant
-	backlog  [2]int64
-	samples  []overdue.Sample
-	verdicts []overdue.Verdict
+	at         instant
+	due        []instant
+	backlog    [2]int64
+	samples    []Sample
+	partitions []*Partition
+	verdicts   []overdue.Verdict
 	// lacks are the budgets that the round has used up.
 	lacks []overdue.Gap
 }
@@ -140,8 +142,8 @@ func (c scene) play(t *testing.T, look func(s *site, began instant, seen sightin
 	synctest.Test(t, func(t *testing.T) {
 		s := c.build()
 		start, moved := s.now, c.moveAt == 0
-		tracker := NewTracker(siteNode{s, 0})
-		tracker.m.connect = func(node int32) connection { return siteNode{s, node} }
+		prober := NewProber(Options{Client: siteNode{s, 0}, FetchBudget: s.fetchBudget})
+		prober.connect = func(node int32) connection { return siteNode{s, node} }
 		for next := start + c.watchAt; next < start+c.watchAt+c.watchFor; next = max(next+c.interval, instantOf(time.Now())) {
 			if !moved && next >= start+c.moveAt {
 				pause(time.Until((start + c.moveAt).time()))
@@ -153,9 +155,10 @@ func (c scene) play(t *testing.T, look func(s *site, began instant, seen sightin
 			s.run()
 			seen := s.offsets()
 			ctx, cancel := context.WithTimeout(t.Context(), overdue.TimeFor(overdue.RoundRequests, c.latency, 30*time.Second))
-			seen.verdicts = tracker.Update(ctx, seen.samples, time.Now(), time.Now())
+			seen.partitions = prober.RoundOf(ctx, Samples{Partitions: seen.samples, Began: time.Now(), Ended: time.Now()}).Partitions
 			cancel()
-			for _, p := range tracker.m.partitions {
+			for _, p := range seen.partitions {
+				seen.verdicts = append(seen.verdicts, p.Verdict())
 				if p.backlog.PutOff != 0 {
 					p.unprobed = overdue.NoBytes
 				}
@@ -173,17 +176,21 @@ func (c scene) play(t *testing.T, look func(s *site, began instant, seen sightin
 func (s *site) offsets() sighting {
 	seen := sighting{at: s.now, backlog: [2]int64{s.backlog(0), s.backlog(1)}}
 	seen.due = make([]instant, len(s.logs))
-	seen.samples = make([]overdue.Sample, len(s.logs))
+	seen.samples = make([]Sample, len(s.logs))
+	both := []int32{0, 1}
 	offsets := make([]overdue.Offsets, len(s.logs))
 	for i, l := range s.logs {
 		first := l.pending * l.perSegment
 		offsets[i] = overdue.Offsets{LatestTiered: first - 1, PendingUpload: first, End: l.end(highWatermark, s.now)}
-		seen.samples[i] = overdue.Sample{
-			Topic: l.topic, TopicID: l.topicID, Partition: l.index, Leader: l.node, LeaderEpoch: l.epoch, Replicas: 2, InSync: 2,
+		seen.samples[i] = Sample{
+			Placement: Placement{
+				Partition: lookup.Partition{Topic: l.topic, Index: l.index}, TopicID: l.topicID,
+				Leader: l.node, LeaderEpoch: l.epoch, Replicas: both, InSync: both,
+			},
 			Latency: s.latency, Responds: true, Offsets: &offsets[i],
 		}
 		if l.has(overdue.BelowMinISR, s.now) {
-			seen.samples[i].InSync = 1
+			seen.samples[i].InSync = both[:1]
 		}
 		if seen.due[i] = l.due(s.now); seen.due[i] > minute {
 			l.late = s.now
@@ -378,8 +385,8 @@ func TestAgesOfLargeBatches(t *testing.T) {
 		ages := 0
 		scene.play(t, func(_ *site, _ instant, seen sighting) bool {
 			ages = 0
-			for _, s := range seen.samples {
-				if !s.Oldest.IsZero() {
+			for _, p := range seen.partitions {
+				if !p.Oldest.IsZero() {
 					ages++
 				}
 			}

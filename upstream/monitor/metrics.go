@@ -16,11 +16,12 @@ import (
 // metrics are the counters of a Monitor, and the gauges of its partitions, which are made from
 // the last round when they are gathered. So a series ends with its partition.
 type metrics struct {
-	of       *Monitor
+	opts     *Options
+	last     func() *Round
 	requests prometheus.Counter
 	rounds   *prometheus.CounterVec
-	skipped  prometheus.Gauge
-	duration prometheus.Gauge
+
+	skipped, duration *prometheus.Desc
 
 	pendingUpload, latestTiered, end, pending, age, lagSeconds, lagBytes, partitions, faults *prometheus.Desc
 
@@ -36,10 +37,15 @@ type metrics struct {
 	descs []*prometheus.Desc
 }
 
-func newMetrics(m *Monitor) *metrics {
-	opts := func(name, help string) prometheus.Opts {
-		return prometheus.Opts{Namespace: "tiergate", Subsystem: "monitor", Name: name, Help: help}
-	}
+func counterOpts(name, help string) prometheus.CounterOpts {
+	return prometheus.CounterOpts{Namespace: "tiergate", Subsystem: "monitor", Name: name, Help: help}
+}
+
+func newRequestCounter() prometheus.Counter {
+	return prometheus.NewCounter(counterOpts("requests_total", "Requests of the upload monitor to brokers."))
+}
+
+func newMetrics(opts *Options, requests prometheus.Counter, last func() *Round) *metrics {
 	var descs []*prometheus.Desc
 	desc := func(name, help string, labels ...string) *prometheus.Desc {
 		d := prometheus.NewDesc(prometheus.BuildFQName("tiergate", "monitor", name), help, labels, nil)
@@ -48,13 +54,14 @@ func newMetrics(m *Monitor) *metrics {
 	}
 	one := []string{"topic", "partition"}
 	all := &metrics{
-		of:       m,
-		requests: prometheus.NewCounter(prometheus.CounterOpts(opts("requests_total", "Requests of the upload monitor to brokers."))),
-		rounds: prometheus.NewCounterVec(prometheus.CounterOpts(opts("rounds_total",
-			"Rounds of the upload monitor, by result. A round has failed if an offset of any partition is missing.")), []string{"result"}),
-		skipped: prometheus.NewGauge(prometheus.GaugeOpts(opts("partitions_over_limit",
-			"Partitions that are not monitored because of monitor.max_partitions."))),
-		duration: prometheus.NewGauge(prometheus.GaugeOpts(opts("round_duration_seconds", "Duration of the last round."))),
+		opts:     opts,
+		last:     last,
+		requests: requests,
+		rounds: prometheus.NewCounterVec(counterOpts("rounds_total",
+			"Rounds of the upload monitor, by result. A round has failed if an offset of any partition is missing."), []string{"result"}),
+
+		skipped:  desc("partitions_over_limit", "Partitions that are not monitored because of monitor.max_partitions."),
+		duration: desc("round_duration_seconds", "Duration of the last round."),
 
 		pendingUpload: desc("earliest_pending_upload_offset",
 			"First offset that is not in remote storage yet (-6). Absent if all is uploaded, or if the leader does not know.", one...),
@@ -119,7 +126,7 @@ func newMetrics(m *Monitor) *metrics {
 }
 
 func (m *metrics) collectors() []prometheus.Collector {
-	return []prometheus.Collector{m.requests, m.rounds, m.skipped, m.duration}
+	return []prometheus.Collector{m.requests, m.rounds}
 }
 
 // Describe implements prometheus.Collector.
@@ -137,10 +144,9 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 	for _, c := range m.collectors() {
 		c.Collect(out)
 	}
-	m.of.mu.Lock()
-	partitions, cutTopic, configs := m.of.partitions, m.of.cutTopic, m.of.configs
-	m.of.mu.Unlock()
-	to, now := gauges(out), m.of.opts.Now()
+	r := m.last()
+	partitions := r.Partitions
+	to, now := gauges(out), m.opts.Now()
 	faults, unknown, topics := 0, map[overdue.Reason]int{}, map[string]*topicSum{}
 	var uploads overdue.Tally
 	for _, p := range partitions {
@@ -149,17 +155,17 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 			faults++
 		}
 		unknown[p.Progress().Unknown()]++
-		of := measure(p, configs[p.Topic], now)
+		of := measure(p, r.configs[p.Topic], now)
 		if topics[p.Topic] == nil {
 			topics[p.Topic] = &topicSum{measures: of}
 		}
 		topics[p.Topic].add(of)
-		if !m.of.opts.ByTopic {
+		if !m.opts.ByTopic {
 			m.collectPartition(to, p, of)
 		}
 	}
 	for topic, sum := range topics {
-		if topic == cutTopic {
+		if topic == r.cutTopic {
 			sum.merge(measures{})
 		}
 		to.set(m.topicPartitions, float64(sum.partitions), topic)
@@ -173,12 +179,12 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 		to.setKnown(m.topicKept, sum.kept, topic)
 	}
 	m.collectCauses(to, partitions)
-	for _, dir := range m.of.LogDirs() {
+	for _, dir := range r.LogDirs {
 		node := strconv.Itoa(int(dir.Node))
 		to.set(m.usableBytes, float64(dir.UsableBytes), node, dir.Path)
 		to.set(m.totalBytes, float64(dir.TotalBytes), node, dir.Path)
 	}
-	for topic, c := range configs {
+	for topic, c := range r.configs {
 		to.setKnown(m.lagSeconds, value{float64(c.lag.milliseconds) / 1000, c.lag.milliseconds >= 0}, topic)
 		to.setKnown(m.lagBytes, value{float64(c.lag.bytes), c.lag.bytes >= 0}, topic)
 		disabled := 0.0
@@ -193,16 +199,18 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 	for _, state := range overdue.States() {
 		to.setKnown(m.states, value{float64(uploads.Count(state)), len(partitions) > 0}, string(state))
 	}
-	replicas := m.of.ReplicaStates()
+	replicas := r.ReplicaStates()
 	for _, state := range survey.States() {
 		if state != survey.Unreadable { // the monitor reads no remote data, so that count is not known
 			to.set(m.replicas, float64(replicas[state]), string(state))
 		}
 	}
-	hidden, searched := m.of.Hidden()
+	hidden, searched := r.Hidden()
 	to.setKnown(m.hidden, value{float64(len(hidden.Topics)), searched && (hidden.Unlisted == nil || len(hidden.Topics) > 0)})
 	to.set(m.partitions, float64(len(partitions)))
 	to.set(m.faults, float64(faults))
+	to.set(m.skipped, float64(r.overLimit))
+	to.set(m.duration, r.duration.Seconds())
 }
 
 func (m *metrics) collectPartition(to gauges, p *Partition, of measures) {
@@ -235,7 +243,7 @@ func (m *metrics) collectCauses(to gauges, partitions []*Partition) {
 		leader, cause := strconv.Itoa(int(p.Leader)), string(p.verdict.Cause)
 		byTopic[group{p.Topic, cause}]++
 		byLeader[group{leader, cause}]++
-		if !m.of.opts.ByTopic {
+		if !m.opts.ByTopic {
 			to.set(m.lateInfo, 1, p.Topic, strconv.Itoa(int(p.Partition)), leader, cause)
 		}
 	}

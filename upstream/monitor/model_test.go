@@ -109,12 +109,12 @@ func (l *leader) upgradeMonitor(t *testing.T) {
 	if l.last == nil {
 		return
 	}
-	next := &Monitor{}
-	if err := next.Restore((&Monitor{partitions: []*Partition{l.last}}).Save()); err != nil {
+	next := &Monitor{prober: &Prober{}}
+	if err := next.Restore((&Monitor{last: &Round{Partitions: []*Partition{l.last}}}).Save()); err != nil {
 		t.Fatal(err)
 	}
 	l.restartMonitor()
-	l.last = next.restored[0]
+	l.last = next.prober.restored[0]
 }
 
 // elect ends a copy that hangs. A leader that restarts has forgotten its uploads for a while.
@@ -324,24 +324,24 @@ func (l *leader) bytesAt(offset, limit int64, to horizon) (data []byte) {
 	return data[:min(int64(len(data)), max(limit, l.batches[offset].size))]
 }
 
-// round is what Monitor.round does with the responses.
+// round is what Prober.Round does with the responses.
 func (l *leader) round() *Partition { return roundOf([]*leader{l})[0] }
 
 // roundOf is a round over partitions, of which those with the same node have the same leader.
 func roundOf(leaders []*leader) (all []*Partition) {
-	m, byPartition := &Monitor{configs: map[string]topicConfig{}}, map[*Partition]*leader{}
+	configs, byPartition := map[string]topicConfig{}, map[*Partition]*leader{}
 	for _, l := range leaders {
 		p := l.gather()
 		all = append(all, p)
 		byPartition[p] = l
-		m.configs["t"] = l.seen
+		configs["t"] = l.seen
 	}
-	m.addCopies(where(all, func(p *Partition) bool { return p.Err == nil }), leaders[0].now, func(p *Partition) (remotemetadata.Copies, bool) {
+	addCopies(where(all, func(p *Partition) bool { return p.Err == nil }), configs, leaders[0].now, func(p *Partition) (remotemetadata.Copies, bool) {
 		return byPartition[p].copies, !byPartition[p].noMetadata
 	})
-	m.findPaces(all)
+	findPaces(all, configs)
 	for _, p := range all {
-		p.verdict = p.verdictBy(m.configs["t"])
+		p.verdict = p.verdictBy(configs["t"])
 		if p.Err == nil {
 			byPartition[p].broker.readAges(context.Background(), []*Partition{p})
 		}

@@ -98,9 +98,25 @@ func newBed(t testing.TB, cluster sim.Options, opts Options) *bed {
 	if b.Monitor, err = New(opts); err != nil {
 		t.Fatal(err)
 	}
-	b.segments = func(of *broker) segments { return instantly{of} }
+	b.prober.segments = func(of *broker) segments { return instantly{of} }
 	t.Cleanup(b.Close)
 	return b
+}
+
+// round and the next two methods are the steps of Monitor.run. Only the requests to the leaders end with ctx.
+func (b *bed) round(ctx context.Context) error {
+	defer b.publish()
+	return b.prober.round(b.running, ctx).Err
+}
+
+func (b *bed) surveyReplicas(ctx context.Context) {
+	b.surveyor.surveyReplicas(ctx, b.Last().Partitions)
+	b.publish()
+}
+
+func (b *bed) findHidden(ctx context.Context) {
+	b.surveyor.findHidden(ctx, surveyTime)
+	b.publish()
 }
 
 func (b *bed) rounds(n int) {
@@ -115,7 +131,7 @@ func (b *bed) rounds(n int) {
 // table is -5, -6, -1 and the pending records of each partition.
 func (b *bed) table() string {
 	var text strings.Builder
-	for _, p := range b.Partitions() {
+	for _, p := range b.Last().Partitions {
 		fmt.Fprintf(&text, "%s-%d %d %d %d %d %v\n", p.Topic, p.Partition, p.LatestTiered, p.PendingUpload, p.End, p.Pending(), p.Err)
 	}
 	return text.String()
@@ -262,7 +278,7 @@ func TestOldestOfMany(t *testing.T) {
 				}
 				cancel()
 			}
-			if last := b.Partitions()[c.partitions-1]; last.Oldest.IsZero() {
+			if last := b.Last().Partitions[c.partitions-1]; last.Oldest.IsZero() {
 				t.Errorf("%s-%d has no age after three rounds", last.Topic, last.Partition)
 			}
 		})
@@ -353,7 +369,7 @@ func TestStartAndClose(t *testing.T) {
 	var off *Monitor
 	off.Start()
 	off.Close()
-	if off.Partitions() != nil {
+	if off.Last().Partitions != nil {
 		t.Error("a cluster without a monitor has partitions")
 	}
 }
@@ -376,7 +392,7 @@ func BenchmarkRound(b *testing.B) {
 	of := newBed(b, sim.Options{Topics: topics, SystemRemoteStorage: codec.RemoteStorageEnabled}, Options{MaxPartitions: 2000})
 	for unknown := true; unknown; {
 		of.rounds(1)
-		unknown = slices.ContainsFunc(of.Partitions(), func(p *Partition) bool { return p.Oldest.IsZero() })
+		unknown = slices.ContainsFunc(of.Last().Partitions, func(p *Partition) bool { return p.Oldest.IsZero() })
 	}
 	of.cluster.ResetRequests()
 	for b.Loop() {
@@ -392,7 +408,7 @@ func TestTrend(t *testing.T) {
 	b := newBed(t, sim.Options{Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled}, Options{Topics: []string{"clicks"}})
 	f := func(want ...int64) {
 		t.Helper()
-		if got := b.Partitions()[0].Trend; !slices.Equal(got, want) {
+		if got := b.Last().Partitions[0].Trend; !slices.Equal(got, want) {
 			t.Errorf("got %d, want %d", got, want)
 		}
 	}
@@ -435,7 +451,7 @@ func TestMisleading(t *testing.T) {
 		b := newBed(t, sim.Options{Version: sim.Kafka41, Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled}, Options{Topics: []string{"clicks", "orders"}})
 		b.opts.RemoteStorage = unreadable{b}
 		_ = b.round(t.Context())
-		for _, p := range b.Partitions() {
+		for _, p := range b.Last().Partitions {
 			if p.Topic == "clicks" && p.Err == nil {
 				t.Errorf("%d records pending of %d, none of which is uploaded", p.Pending(), p.End)
 			}
@@ -497,7 +513,7 @@ func testNotDescribed(t *testing.T, end *kerr.Error, after time.Duration) {
 	for range 4 {
 		b.clock = b.clock.Add(refusedFor / 4)
 		err := b.round(t.Context())
-		if got := b.Partitions(); !errors.Is(err, kerr.TopicAuthorizationFailed) || len(got) != 1 || got[0].Err == nil {
+		if got := b.Last().Partitions; !errors.Is(err, kerr.TopicAuthorizationFailed) || len(got) != 1 || got[0].Err == nil {
 			t.Fatalf("round: %v; partitions:\n%swant clicks-0 with an error", err, b.table())
 		}
 	}
@@ -506,8 +522,8 @@ func testNotDescribed(t *testing.T, end *kerr.Error, after time.Duration) {
 	b.rounds(1)
 	b.clock = b.clock.Add(discoverEvery)
 	b.rounds(1)
-	if len(b.Partitions()) != 0 || len(b.topics) != 0 {
-		t.Errorf("topics %q and partitions\n%sof a topic that is gone", b.topics, b.table())
+	if len(b.Last().Partitions) != 0 || len(b.prober.catalog.topics) != 0 {
+		t.Errorf("topics %q and partitions\n%sof a topic that is gone", b.prober.catalog.topics, b.table())
 	}
 	if logged := strings.Contains(b.log.String(), "no longer monitored"); logged != (after > 0) {
 		t.Errorf("log:\n%s", b.log.String())

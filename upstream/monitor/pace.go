@@ -51,13 +51,13 @@ type pace struct {
 func pauseAfter(gap instant) instant { return min(max(2*gap, leastPause), maxPause) }
 
 // findPaces gives each partition the pace of its leader, or none if no partition of that leader is behind.
-func (m *Monitor) findPaces(all []*Partition) {
-	tiered := where(all, func(p *Partition) bool { return p.Err == nil && !p.untiered() && !m.configs[p.Topic].copyDisabled })
+func findPaces(all []*Partition, configs map[string]topicConfig) {
+	tiered := where(all, func(p *Partition) bool { return p.Err == nil && !p.untiered() && !configs[p.Topic].copyDisabled })
 	for leader, partitions := range byLeader(tiered) {
 		var next *pace
 		if slices.ContainsFunc(partitions, (*Partition).behind) {
 			next = lastPace(leader, partitions)
-			next.follow(partitions, m.configs)
+			next.follow(partitions, configs)
 		}
 		for _, p := range partitions {
 			p.pace = next

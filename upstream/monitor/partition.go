@@ -78,6 +78,17 @@ func (p *Partition) frozen() bool {
 	return p.belowMinISR || p.backlog.Wait != nil && p.backlog.Wait.Hold.By == highWatermark
 }
 
+// FrozenLogEnd returns the end of the pending records if they go on above a high watermark that stands still, and otherwise 0.
+func (p *Partition) FrozenLogEnd() int64 {
+	if !p.frozen() {
+		return 0
+	}
+	return p.backlog.LogEnd
+}
+
+// Config returns what is known of the topic's remote storage. Prober.Round sets it only where the offsets need it.
+func (p *Partition) Config() overdue.Topic { return p.config }
+
 // Pending returns the number of records that are not uploaded yet. It means nothing if Err is set.
 func (p *Partition) Pending() int64 {
 	records, _ := p.Progress().Pending()

@@ -31,7 +31,7 @@ func TestDamagedReplica(t *testing.T) {
 	b.wantSeries(map[string]float64{"replicas damaged": 1, "replicas intact": 8, "replicas unknown": 0})
 
 	down := []*survey.Partition{{Topic: "orders", Replicas: []*survey.Replica{{Node: node, State: survey.Unknown}}}}
-	if got := b.countReplicas(down)["orders"].harmful; len(got) != 1 {
+	if got := b.surveyor.countReplicas(down)["orders"].harmful; len(got) != 1 {
 		t.Errorf("while its broker is down: %v, want the damaged replica", got)
 	}
 	if log := b.log.String(); strings.Count(log, "replicas are damaged") != 1 || !strings.Contains(log, "orders-0 on node") {
@@ -51,10 +51,11 @@ func TestOfflineReplica(t *testing.T) {
 	b := newBed(t, sim.Options{}, Options{})
 	offline := []*survey.Partition{{Topic: "orders", Replicas: []*survey.Replica{{Node: 2, State: survey.Unknown, Reason: survey.Offline}}}}
 	for range 2 {
-		b.replicas = b.countReplicas(offline)
+		b.surveyor.replicas = b.surveyor.countReplicas(offline)
+		b.publish()
 	}
-	if log := b.log.String(); b.OfflineReplicas() != 1 || strings.Count(log, "replicas are offline") != 1 {
-		t.Errorf("%d offline replicas, want 1; log:\n%s", b.OfflineReplicas(), log)
+	if log := b.log.String(); b.Last().OfflineReplicas() != 1 || strings.Count(log, "replicas are offline") != 1 {
+		t.Errorf("%d offline replicas, want 1; log:\n%s", b.Last().OfflineReplicas(), log)
 	}
 }
 
@@ -70,7 +71,7 @@ func TestHiddenTopics(t *testing.T) {
 		b.cluster.Kfake().Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Metadata}, Topic: topic, Err: kerr.TopicAuthorizationFailed, Count: -1})
 	}
 	for range 2 {
-		b.clock = b.clock.Add(hiddenEvery)
+		b.clock = b.clock.Add(HiddenEvery)
 		_ = b.round(t.Context()) // the hidden topics fail
 		b.findHidden(t.Context())
 	}
@@ -81,10 +82,10 @@ func TestHiddenTopics(t *testing.T) {
 }
 
 func TestSurveysCoverAllTopics(t *testing.T) {
-	m := &Monitor{replicas: map[string]topicReplicas{"b": {harmful: map[replicaID]survey.State{{}: survey.Damaged}}}}
+	s := &surveyor{replicas: map[string]topicReplicas{"b": {harmful: map[replicaID]survey.State{{}: survey.Damaged}}}}
 	sizes := map[string]int{"a": partitionsPerSurvey - 1, "b": 1, "c": 2 * partitionsPerSurvey, "d": 1}
 	for _, want := range [][]string{{"a", "b"}, {"c", "b"}, {"d", "a", "b"}, {"b", "c"}} {
-		if got := m.nextTopics(sizes); !slices.Equal(got, want) {
+		if got := s.nextTopics(sizes); !slices.Equal(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

@@ -18,7 +18,6 @@ import (
 
 	"tiergate/cache/tiered"
 	"tiergate/codec"
-	"tiergate/upstream/monitor/overdue"
 )
 
 // metadataPartitions is the size of a site's __remote_log_metadata. Its two nodes lead them in turn.
@@ -29,7 +28,7 @@ type wire struct {
 	// These say that the monitor lacks READ on __remote_log_metadata, and DESCRIBE on the cluster.
 	noMetadata, noSizes bool
 	latency             time.Duration
-	settings            overdue.Settings
+	fetchBudget         int64
 
 	// metadata has the batches of __remote_log_metadata.
 	metadata [metadataPartitions][][]byte
@@ -80,9 +79,8 @@ type siteNode struct {
 	id int32
 }
 
-func (siteNode) Broker(int) *kgo.Broker       { return nil }
-func (siteNode) Close()                       {}
-func (n siteNode) Settings() overdue.Settings { return n.settings }
+func (siteNode) Broker(int) *kgo.Broker { return nil }
+func (siteNode) Close()                 {}
 
 func (n siteNode) RetriableRequest(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	return n.Request(ctx, req)

@@ -28,7 +28,7 @@ type saved struct {
 func (m *Monitor) Save() []byte {
 	var all []saved
 	paces := map[*pace]bool{}
-	for _, p := range m.Partitions() {
+	for _, p := range m.Last().Partitions {
 		s := saved{Topic: p.Topic, TopicID: p.topicID, Partition: p.Partition, Stall: p.stall, Bounds: p.backlog, Kept: p.kept}
 		if w := s.Bounds.Wait; w != nil {
 			s.Segment = w.segment
@@ -61,7 +61,7 @@ func (m *Monitor) Restore(state []byte) error {
 		if w := s.Bounds.Wait; w != nil {
 			w.segment = s.Segment
 		}
-		m.restored = append(m.restored, &Partition{
+		m.prober.restored = append(m.prober.restored, &Partition{
 			Topic: s.Topic, Partition: s.Partition, topicID: s.TopicID, stall: s.Stall, backlog: s.Bounds, pace: s.LeaderPace, kept: s.Kept,
 		})
 	}

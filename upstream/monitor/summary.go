@@ -31,31 +31,26 @@ type Summary struct {
 	SizesDenied bool
 }
 
-// findings are what a round has learned about the monitor's own work.
-type findings struct {
-	at time.Time
-	// nothing is why there is no partition, or nil.
-	nothing error
-	// unmatched are the entries of monitor.topics that select no topic.
-	unmatched   []string
-	overLimit   int
-	sizesDenied bool
-	// singleReplica is true if a partition of __remote_log_metadata has only one replica.
-	singleReplica bool
-}
-
-// Summary returns the summary of the last round.
+// Summary returns the summary of the last round, with a doubt if that round is missing or too old.
 func (m *Monitor) Summary() Summary {
 	if m == nil {
 		return Summary{}
 	}
-	m.mu.Lock()
-	partitions, configs, found, dirs := m.partitions, m.configs, m.findings, m.dirs
-	m.mu.Unlock()
+	s := m.Last().summary()
+	longestRound := max(m.opts.Interval, minRoundTime) + attemptsTime + transactionsTime + 2*agesTime + surveyTime
+	age := m.opts.Now().Sub(s.At)
+	if s.At.IsZero() {
+		s.Doubts = append(s.Doubts, "the upload monitor has not finished its first round")
+	} else if age > 3*longestRound {
+		s.Doubts = append(s.Doubts, "the upload monitor has not finished a round for "+output.Duration(age))
+	}
+	return s
+}
 
-	s := Summary{At: found.at, SizesDenied: found.sizesDenied}
+func (r *Round) summary() Summary {
+	s := Summary{At: r.at, SizesDenied: r.sizesDenied}
 	var unread, uninformed, undecided, kept []*Partition
-	for _, p := range partitions {
+	for _, p := range r.Partitions {
 		verdict := p.Verdict()
 		s.Uploads.Add(verdict)
 		switch {
@@ -66,7 +61,7 @@ func (m *Monitor) Summary() Summary {
 		case verdict.State == overdue.Unknown:
 			undecided = append(undecided, p)
 		}
-		if p.Err == nil && p.retentionOverdue(configs[p.Topic]).number > keptAfter.Seconds() {
+		if p.Err == nil && p.retentionOverdue(r.configs[p.Topic]).number > keptAfter.Seconds() {
 			kept = append(kept, p)
 		}
 	}
@@ -76,14 +71,14 @@ func (m *Monitor) Summary() Summary {
 	if len(uninformed) > 0 {
 		s.Doubts = append(s.Doubts, withoutProgress(uninformed))
 	}
-	if errors.Is(found.nothing, errNoTieredTopic) {
-		s.Doubts = append(s.Doubts, watchesNothing+": "+found.nothing.Error())
+	if errors.Is(r.nothing, errNoTieredTopic) {
+		s.Doubts = append(s.Doubts, watchesNothing+": "+r.nothing.Error())
 	}
-	full := slices.DeleteFunc(fullestFirst(dirs), func(d overdue.Disk) bool { return !overdue.NearlyFull(d.UsableBytes, d.TotalBytes) })
+	full := slices.DeleteFunc(slices.Clone(r.Disks.Known), func(d overdue.Disk) bool { return !overdue.NearlyFull(d.UsableBytes, d.TotalBytes) })
 	if len(full) > 0 {
 		s.Problems = append(s.Problems, fullDisks(full))
 	}
-	s.Problems = append(s.Problems, found.problems()...)
+	s.Problems = append(s.Problems, r.problems()...)
 	if len(kept) > 0 {
 		s.Problems = append(s.Problems, fmt.Sprintf("uploaded segments of %s stay on the disk beyond local.retention.ms: "+
 			"look for timestamps in the future", some(kept)))
@@ -92,15 +87,8 @@ func (m *Monitor) Summary() Summary {
 		first := mostTelling(undecided)
 		s.Doubts = append(s.Doubts, fmt.Sprintf("%s: %s: %s", overdue.Doubt(len(undecided)), first.name(), first.verdict.Finding()))
 	}
-	if found.singleReplica {
+	if r.singleReplica {
 		s.Doubts = append(s.Doubts, "the topic __remote_log_metadata has a single replica: if that disk is lost, brokers cannot find the uploaded segments")
-	}
-	longestRound := max(m.opts.Interval, minRoundTime) + attemptsTime + transactionsTime + 2*agesTime + surveyTime
-	age := m.opts.Now().Sub(s.At)
-	if s.At.IsZero() {
-		s.Doubts = append(s.Doubts, "the upload monitor has not finished its first round")
-	} else if age > 3*longestRound {
-		s.Doubts = append(s.Doubts, "the upload monitor has not finished a round for "+output.Duration(age))
 	}
 	return s
 }
@@ -170,18 +158,3 @@ const watchesNothing = "the upload monitor watches nothing"
 
 // errNoTieredTopic is no fault: a cluster need not have tiered topics, and the monitor may be on by default.
 var errNoTieredTopic = errors.New("it sees no topic with remote.storage.enable=true; either there is none, or the service client lacks DESCRIBE on them")
-
-// whyNothing explains a round without partitions. fault is why the round could not list them, or nil.
-func (m *Monitor) whyNothing(fault error) error {
-	switch {
-	case fault != nil:
-		return fault
-	case len(m.unselected) > 0:
-		return selectsNothing(m.unselected)
-	case len(m.topics) > 0:
-		return errors.New("its topics were deleted, or cannot be described")
-	case len(m.opts.ExcludeTopics) > 0:
-		return errors.New("it sees no topic with remote.storage.enable=true besides those of monitor.exclude_topics")
-	}
-	return errNoTieredTopic
-}

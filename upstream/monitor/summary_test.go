@@ -77,7 +77,7 @@ func TestOutage(t *testing.T) {
 	const begun, ended = `level=WARN msg="uploads are overdue`, `level=INFO msg="uploads are no longer overdue"`
 	b := emptyBed(t, nil)
 	probe := &probeResult{}
-	b.segments = func(of *broker) segments { return probed{of, probe} }
+	b.prober.segments = func(of *broker) segments { return probed{of, probe} }
 	b.produce(b.clock, b.clock)
 	b.update("t", func(l *tierlog.Log) {
 		l.Upload(0)
@@ -127,7 +127,7 @@ func TestOutage(t *testing.T) {
 // Nobody knows whether the uploads of a topic that is left out have caught up.
 func TestOverdueTopicIsLeftOut(t *testing.T) {
 	b := emptyBed(t, nil)
-	b.segments = func(of *broker) segments { return probed{of, &probeResult{closed: true}} }
+	b.prober.segments = func(of *broker) segments { return probed{of, &probeResult{closed: true}} }
 	b.produce(b.clock)
 	b.after(0)
 	b.after(time.Hour)
@@ -141,7 +141,7 @@ func TestOverdueTopicIsLeftOut(t *testing.T) {
 func TestUnprobedIsUnknown(t *testing.T) {
 	b := emptyBed(t, nil)
 	probe := &probeResult{err: errors.New("timeout")}
-	b.segments = func(of *broker) segments { return probed{of, probe} }
+	b.prober.segments = func(of *broker) segments { return probed{of, probe} }
 	b.produce(b.clock)
 	b.after(0)
 	b.wantSummary("it is unknown whether 1 partition is overdue: t-0: the leader's segments have not been probed yet")
@@ -153,7 +153,7 @@ func TestUnprobedIsUnknown(t *testing.T) {
 func TestLastingDoubtIsLogged(t *testing.T) {
 	b := emptyBed(t, map[string]string{"segment.bytes": "100"})
 	probe := &probeResult{err: errors.New("timeout")}
-	b.segments = func(of *broker) segments { return probed{of, probe} }
+	b.prober.segments = func(of *broker) segments { return probed{of, probe} }
 	b.produce(b.clock, b.clock, b.clock)
 	b.after(0)
 	b.after(overdue.After)

@@ -3,10 +3,7 @@
 
 package monitor
 
-import (
-	"maps"
-	"slices"
-)
+import "maps"
 
 // Inherit begins with what an earlier monitor of the same cluster has found out about the topics
 // that both monitor, so that ages, trends, and stalled and overdue times continue. It is called
@@ -15,25 +12,24 @@ func (m *Monitor) Inherit(old *Monitor) {
 	if m == nil || old == nil {
 		return
 	}
-	old.mu.Lock()
-	partitions, cutTopic, configs := slices.Clone(old.partitions), old.cutTopic, maps.Clone(old.configs)
-	replicas, dirs := maps.Clone(old.replicas), old.dirs
-	at, logged := old.findings.at, old.troubles
-	old.mu.Unlock()
-	maps.DeleteFunc(replicas, func(topic string, _ topicReplicas) bool { return !m.matches(topic) })
-	partitions = slices.DeleteFunc(partitions, func(p *Partition) bool { return !m.matches(p.Topic) })
-	maps.DeleteFunc(configs, func(topic string, _ topicConfig) bool { return !m.matches(topic) })
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.partitions = partitions
-	m.cutTopic = cutTopic
-	m.configs = configs
-	m.replicas = replicas
-	m.dirs = dirs
-	m.troubles = logged
-	if len(partitions) > 0 {
-		m.findings.at = at
+	last := old.Last()
+	r := &Round{LogDirs: last.LogDirs, Disks: last.Disks, findings: findings{cutTopic: last.cutTopic, troubles: last.troubles}}
+	r.Partitions = where(last.Partitions, func(p *Partition) bool { return m.opts.matches(p.Topic) })
+	r.configs = monitoredOf(last.configs, m.opts)
+	if len(r.Partitions) > 0 {
+		r.at = last.at
 	}
+	m.prober.last = r
+	m.prober.catalog.configs = r.configs
+	m.surveyor.replicas = monitoredOf(last.replicas, m.opts)
+	m.publish()
+}
+
+// monitoredOf returns a copy of a map by topic, without the topics that are not monitored.
+func monitoredOf[V any](byTopic map[string]V, opts *Options) map[string]V {
+	monitored := maps.Clone(byTopic)
+	maps.DeleteFunc(monitored, func(topic string, _ V) bool { return !opts.matches(topic) })
+	return monitored
 }
 
 // Measured reports whether the monitor can replace another one without a gap in its series: a round

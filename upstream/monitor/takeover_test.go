@@ -18,7 +18,7 @@ import (
 // replace is a reload: a new monitor with other options inherits from that of the bed.
 func (b *bed) replace(change func(*Options)) {
 	b.t.Helper()
-	old, opts := b.Monitor, b.opts
+	old, opts := b.Monitor, *b.opts
 	var err error
 	if opts.Client, err = kgo.NewClient(kgo.SeedBrokers(b.cluster.Addresses()...)); err != nil {
 		b.t.Fatal(err)
@@ -29,7 +29,7 @@ func (b *bed) replace(change func(*Options)) {
 	if b.Monitor, err = New(opts); err != nil {
 		b.t.Fatal(err)
 	}
-	b.segments = old.segments
+	b.prober.segments = old.prober.segments
 	b.t.Cleanup(b.Close)
 	b.Inherit(old)
 }

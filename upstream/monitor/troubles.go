@@ -6,6 +6,7 @@ package monitor
 import (
 	"cmp"
 	"errors"
+	"log/slog"
 	"maps"
 	"slices"
 	"time"
@@ -38,35 +39,32 @@ type dirID struct {
 	path string
 }
 
-// logTroubles logs one line when a trouble begins, and one when it ends. It is called after a round that has listed
+// logChanges logs one line when a trouble begins, and one when it ends. It is called after a round that has listed
 // the partitions: without that list, nothing is known to have begun or ended.
-func (m *Monitor) logTroubles(all []*Partition, dirs []LogDir, found findings) {
-	t := m.troubles // only this goroutine writes it
-	m.logOverdue(all, &t)
-	m.logDisks(dirs, &t)
+func (t *troubles) logChanges(opts *Options, r, last *Round) {
+	logger := opts.Logger
+	t.logOverdue(logger, r.Partitions)
+	t.logDisks(logger, r.LogDirs)
 
-	nothing := found.nothing != nil
+	nothing := r.nothing != nil
 	switch {
-	case errors.Is(found.nothing, errNoTieredTopic) && !t.nothing && len(m.Partitions()) == 0:
+	case errors.Is(r.nothing, errNoTieredTopic) && !t.nothing && len(last.Partitions) == 0:
 		// If the last round had partitions, their loss is worth a warning.
-		m.opts.Logger.Info(watchesNothing, "error", found.nothing)
+		logger.Info(watchesNothing, "error", r.nothing)
 	case nothing && !t.nothing:
-		m.opts.Logger.Warn(watchesNothing, "error", found.nothing)
+		logger.Warn(watchesNothing, "error", r.nothing)
 	case !nothing && t.nothing:
-		m.opts.Logger.Info("the upload monitor watches partitions now", "partitions", len(all))
+		logger.Info("the upload monitor watches partitions now", "partitions", len(r.Partitions))
 	}
 	t.nothing = nothing
 
-	m.logUndecided(all, found, &t)
-	m.mu.Lock()
-	m.troubles = t
-	m.mu.Unlock()
+	t.logUndecided(logger, r, opts.OverdueAfter)
 }
 
 // logOverdue logs the first and the last late partition, each doubling of their number, and each cause once.
 // A late partition stays late while its state is unknown, so
 // the restart of a leader during an outage does not look like the end of the outage.
-func (m *Monitor) logOverdue(all []*Partition, t *troubles) {
+func (t *troubles) logOverdue(logger *slog.Logger, all []*Partition) {
 	before := t.late
 	t.late = map[identity]bool{}
 	var late []*Partition
@@ -89,20 +87,20 @@ func (m *Monitor) logOverdue(all []*Partition, t *troubles) {
 	t.causes = maps.Clone(t.causes)
 	switch {
 	case len(late) > 0 && len(before) == 0:
-		m.opts.Logger.Warn("uploads are overdue: look for errors of RemoteLogManager in the leader's log", lateFields(late)...)
+		logger.Warn("uploads are overdue: look for errors of RemoteLogManager in the leader's log", lateFields(late)...)
 		t.causes = map[overdue.Cause]bool{late[0].verdict.Cause: true}
 		t.logged = len(late)
 	case len(late) > 0 && len(late) >= 2*t.logged:
-		m.opts.Logger.Warn("more partitions are overdue", "partitions", len(late))
+		logger.Warn("more partitions are overdue", "partitions", len(late))
 		t.logged = len(late)
 	case len(t.late) == 0 && stillMonitored:
-		m.opts.Logger.Info("uploads are no longer overdue", "catching_up", catchingUp)
+		logger.Info("uploads are no longer overdue", "catching_up", catchingUp)
 	case len(t.late) == 0 && len(before) > 0:
-		m.opts.Logger.Info("the partitions that were overdue are no longer monitored")
+		logger.Info("the partitions that were overdue are no longer monitored")
 	}
 	for _, cause := range overdue.Causes() {
 		if with := where(late, func(p *Partition) bool { return p.verdict.Cause == cause }); len(with) > 0 && !t.causes[cause] {
-			m.opts.Logger.Warn("overdue uploads have a cause", lateFields(with)...)
+			logger.Warn("overdue uploads have a cause", lateFields(with)...)
 			t.causes[cause] = true
 		}
 	}
@@ -120,17 +118,17 @@ func lateFields(late []*Partition) []any {
 
 // logDisks logs each log directory that becomes nearly full. It takes some more free space to end that, or each rolled and
 // deleted segment would be logged.
-func (m *Monitor) logDisks(dirs []LogDir, t *troubles) {
+func (t *troubles) logDisks(logger *slog.Logger, dirs []LogDir) {
 	full := map[dirID]bool{}
 	maps.Copy(full, t.full)
 	for _, d := range dirs {
 		id := dirID{d.Node, d.Path}
 		switch {
 		case !full[id] && overdue.NearlyFull(d.UsableBytes, d.TotalBytes):
-			m.opts.Logger.Warn("a broker's disk is nearly full", "node", d.Node, "dir", d.Path, "percent", int(overdue.Disk(d).Percent()), "left", output.Bytes(d.UsableBytes))
+			logger.Warn("a broker's disk is nearly full", "node", d.Node, "dir", d.Path, "percent", int(overdue.Disk(d).Percent()), "left", output.Bytes(d.UsableBytes))
 			full[id] = true
 		case full[id] && !overdue.NearlyFull(d.UsableBytes/5*4, d.TotalBytes):
-			m.opts.Logger.Info("a broker's disk is no longer nearly full", "node", d.Node, "dir", d.Path)
+			logger.Info("a broker's disk is no longer nearly full", "node", d.Node, "dir", d.Path)
 			delete(full, id)
 		}
 	}
@@ -138,24 +136,24 @@ func (m *Monitor) logDisks(dirs []LogDir, t *troubles) {
 }
 
 // logUndecided logs partitions for which the alerts on overdue uploads cannot fire although they have offsets.
-func (m *Monitor) logUndecided(all []*Partition, found findings, t *troubles) {
-	unknown := where(all, func(p *Partition) bool {
+func (t *troubles) logUndecided(logger *slog.Logger, r *Round, overdueAfter time.Duration) {
+	unknown := where(r.Partitions, func(p *Partition) bool {
 		// Some partition of a large cluster always waits for its next upload, and that doubt ends by itself.
 		gap := p.verdict.Gap
 		return p.Err == nil && p.verdict.State == overdue.Unknown && gap != overdue.NoAge && gap != overdue.BehindTransaction
 	})
 	switch {
 	case len(unknown) > 0 && t.undecidedSince.IsZero():
-		t.undecidedSince = found.at
-	case len(unknown) > 0 && !t.undecided && found.at.Sub(t.undecidedSince) > m.settings.After:
+		t.undecidedSince = r.at
+	case len(unknown) > 0 && !t.undecided && r.at.Sub(t.undecidedSince) > overdueAfter:
 		t.undecided = true
 		first := mostTelling(unknown)
-		m.opts.Logger.Warn("the upload monitor cannot tell whether some partitions are overdue",
+		logger.Warn("the upload monitor cannot tell whether some partitions are overdue",
 			"first", first.name(), "cause", first.verdict.Finding())
 	case len(unknown) == 0 && !t.undecided:
 		t.undecidedSince = time.Time{}
-	case len(unknown) == 0 && !slices.ContainsFunc(all, (*Partition).faulty):
+	case len(unknown) == 0 && !slices.ContainsFunc(r.Partitions, (*Partition).faulty):
 		t.undecidedSince, t.undecided = time.Time{}, false
-		m.opts.Logger.Info("the upload monitor can tell again whether partitions are overdue")
+		logger.Info("the upload monitor can tell again whether partitions are overdue")
 	}
 }

@@ -12,14 +12,14 @@ import (
 )
 
 // judge adds the evidence that no single leader has, decides about each partition, and then adds the ages.
-func (m *Monitor) judge(ctx context.Context, all []*Partition) {
-	m.findAttempts(ctx, all)
-	m.findTransactions(ctx, all)
-	m.findPaces(all)
+func (pr *Prober) judge(ctx context.Context, all []*Partition) {
+	pr.findAttempts(ctx, all)
+	pr.findTransactions(ctx, all)
+	findPaces(all, pr.catalog.configs)
 	for _, p := range all {
-		p.verdict = p.verdictBy(m.configs[p.Topic])
+		p.verdict = p.verdictBy(pr.catalog.configs[p.Topic])
 	}
-	m.readAges(ctx, all)
+	pr.readAges(ctx, all)
 }
 
 // verdictBy turns what is proved about a partition into a state and a cause. It does no I/O.

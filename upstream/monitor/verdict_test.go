@@ -391,12 +391,12 @@ func TestHistoryOfTheLastRelease(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	next := &Monitor{}
+	next := &Monitor{prober: &Prober{}}
 	if err := next.Restore(history); err != nil {
 		t.Fatal(err)
 	}
 	l.restartMonitor()
-	l.last = next.restored[0]
+	l.last = next.prober.restored[0]
 	if got, want := l.round().Verdict().By(), 38*time.Minute+55*time.Second; got != want {
 		t.Errorf("overdue by %v, want %v", got, want)
 	}

@@ -21,8 +21,6 @@ func (d Disk) Percent() float64 {
 
 // Disks are those of all brokers, since a follower's disk fills up too while nothing is uploaded.
 type Disks struct {
-	// Nodes are the brokers. Each round fills in the other fields for them.
-	Nodes []int32
 	// Known has the fullest first, and Unknown are the nodes that did not report the space of every log directory.
 	Known   []Disk
 	Unknown []int32

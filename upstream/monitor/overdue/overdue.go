@@ -31,20 +31,6 @@ func TimeFor(requests int, latency, least time.Duration) time.Duration {
 // These are the requests to one broker, with those that open a connection, that a whole round and a lookup beside it may need.
 const RoundRequests, LookupRequests = 32, 8
 
-// Settings change how verdicts are made. The zero value has the defaults.
-type Settings struct {
-	// After and FetchBudget replace the constants of those names.
-	After       time.Duration
-	FetchBudget int64
-	// NoAges leaves out the timestamps of pending records, each of which costs a batch.
-	NoAges bool
-	// Disks tells a tracker which brokers there are, and gets their disks. It may be nil.
-	Disks *Disks
-}
-
-// Configured is a client of the upload monitor that has Settings.
-type Configured interface{ Settings() Settings }
-
 // State says whether a partition's uploads are on time. It serves as a metric label.
 type State string
 
@@ -105,32 +91,6 @@ func (v Verdict) By() time.Duration {
 		return 0
 	}
 	return v.Due
-}
-
-// Sample is what a client has read of a partition. A series of samples yields a Verdict.
-type Sample struct {
-	Topic             string
-	TopicID           [16]byte
-	Partition, Leader int32
-	// LeaderEpoch, and the numbers of replicas and of in-sync replicas, are those of a Metadata response.
-	LeaderEpoch, Replicas, InSync int32
-	// Latency is how long the leader took to return the end.
-	Latency time.Duration
-	// Responds is true if the leader has returned the end. Its log then has a size, even if other offsets are missing.
-	Responds bool
-	// Offsets is nil if an offset is missing.
-	Offsets *Offsets
-	// Config is needed only if the offsets do not show how far the partition is uploaded. The tracker fills in the others.
-	Config        Topic
-	LocalLogStart int64
-
-	// The tracker fills in the other fields. LocalBytes is the size of the leader's log, and PendingBytes an estimate of
-	// the part that is not uploaded yet. Each is nil if it is not known.
-	LocalBytes, PendingBytes *int64
-	// LogEnd is the end of the pending records, if they go on above a high watermark that stands still. Otherwise it is 0.
-	LogEnd int64
-	// Oldest is the timestamp of the first pending record, or zero.
-	Oldest time.Time
 }
 
 // Tally counts verdicts. The zero value has none.

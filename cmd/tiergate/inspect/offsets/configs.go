@@ -6,12 +6,13 @@ package offsets
 import (
 	"context"
 	"errors"
+	"maps"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/upstream/lookup"
+	"tiergate/upstream/monitor"
 	"tiergate/upstream/monitor/overdue"
 )
 
@@ -24,7 +25,6 @@ type configs struct {
 func newConfigs(broker kmsg.Requestor) configs { return configs{broker, map[string]overdue.Topic{}} }
 
 func (c configs) read(ctx context.Context, topics []string) {
-	const tiered, copyDisabled = "remote.storage.enable", "remote.log.copy.disable"
 	var wanted []string
 	for _, topic := range topics {
 		if codec.NeverTiered(topic) {
@@ -34,18 +34,7 @@ func (c configs) read(ctx context.Context, topics []string) {
 			wanted = append(wanted, topic)
 		}
 	}
-	all, _ := lookup.TopicConfigs(ctx, c.broker, wanted, tiered, copyDisabled) // Each topic has the error too.
-	for topic, config := range all {
-		switch {
-		case errors.Is(config.Err, kerr.TopicAuthorizationFailed):
-			c.topics[topic] = overdue.Topic{RemoteStorage: codec.RemoteStorageUnknown}
-		case config.Err != nil:
-		case config.Values[tiered] == "true":
-			c.topics[topic] = overdue.Topic{RemoteStorage: codec.RemoteStorageEnabled, CopyDisabled: config.Values[copyDisabled] == "true"}
-		default:
-			c.topics[topic] = overdue.Topic{RemoteStorage: codec.RemoteStorageDisabled}
-		}
-	}
+	maps.Copy(c.topics, monitor.ReadTopics(ctx, c.broker, wanted))
 }
 
 // explain fills in the configs of the rows whose offsets do not show whether they are tiered.

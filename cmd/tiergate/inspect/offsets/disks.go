@@ -14,7 +14,7 @@ import (
 	"tiergate/upstream/monitor/overdue"
 )
 
-// disks are those of the tracker's last round.
+// disks are those of the prober's last round.
 type disks struct {
 	overdue.Disks
 	// down are the nodes that have replicas, but are not among the cluster's brokers.
@@ -24,7 +24,7 @@ type disks struct {
 // downNodes returns the nodes of the rows' replicas that Metadata does not list as brokers.
 func (t *offsetTable) downNodes() (down []int32) {
 	for _, r := range t.rows {
-		for _, id := range r.replicas {
+		for _, id := range r.Replicas {
 			if !slices.Contains(t.nodes, id) && !slices.Contains(down, id) {
 				down = append(down, id)
 			}

@@ -21,12 +21,13 @@ import (
 	"tiergate/internal/output"
 	"tiergate/upstream/login"
 	"tiergate/upstream/lookup"
+	"tiergate/upstream/monitor"
 	"tiergate/upstream/monitor/overdue"
 )
 
 // row returns a line with the offsets in the order of the columns.
 func row(topic string, partition, leader int32, offsets ...int64) *partitionRow {
-	r := &partitionRow{Partition: lookup.Partition{Topic: topic, Index: partition}, leader: leader, server: &server{}}
+	r := &partitionRow{Placement: monitor.Placement{Partition: lookup.Partition{Topic: topic, Index: partition}, Leader: leader}, server: &server{}}
 	r.verdict = overdue.Without(overdue.NoOffsets)
 	for i, o := range offsets {
 		r.cells[i] = cell{offset: o, state: cellReturned}

@@ -68,7 +68,7 @@ func (t *offsetTable) text(rows []*partitionRow, size output.Size) string {
 }
 
 func (r *partitionRow) line() []string {
-	line := []string{r.Topic, strconv.Itoa(int(r.Index)), dashBelowZero(int64(r.leader))}
+	line := []string{r.Topic, strconv.Itoa(int(r.Index)), dashBelowZero(int64(r.Leader))}
 	for _, c := range r.cells {
 		line = append(line, c.String())
 	}
@@ -187,7 +187,7 @@ func (t *offsetTable) printJSON(w io.Writer, kafka tools) error {
 	out := json.NewEncoder(w)
 	for _, r := range t.rows {
 		line := partitionJSON{
-			Topic: r.Topic, Partition: r.Index, Leader: nullBelowZero(int64(r.leader)),
+			Topic: r.Topic, Partition: r.Index, Leader: nullBelowZero(int64(r.Leader)),
 			LogStart:      r.cells[columnLogStart].nullable(),
 			LocalLogStart: r.cells[columnLocalLogStart].nullable(),
 			LatestTiered:  r.cells[columnLatestTiered].nullable(),

@@ -46,7 +46,7 @@ func (t *offsetTable) unreachable() []string {
 			}
 			if c.notLeader() {
 				reasons[fmt.Sprintf("%s: the broker says that it is not the leader; if that lasts, this address leads to another node than %d: "+
-					"check advertised.listeners, any port forward, and --connect-to, also that of a tiergate in between", r.server.address, r.leader)] = true
+					"check advertised.listeners, any port forward, and --connect-to, also that of a tiergate in between", r.server.address, r.Leader)] = true
 			}
 		}
 	}
@@ -58,7 +58,7 @@ func (t *offsetTable) olderBrokers() string {
 	old := map[int32]*server{}
 	for _, r := range t.rows {
 		if r.cells[columnPendingUpload].state == cellUnsupported {
-			old[r.leader] = r.server
+			old[r.Leader] = r.server
 		}
 	}
 	var names, hopeless []string

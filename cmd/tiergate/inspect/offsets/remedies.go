@@ -56,7 +56,7 @@ func (t tools) remedy(rows []*partitionRow) (steps []shell.Step) {
 // findSuccessors chooses the next leader of each row. Being in sync is not enough, since a damaged replica would delete
 // remote data as leader.
 func findSuccessors(ctx context.Context, client *bootstrap.Client, rows []*partitionRow) {
-	rows = rowsWith(rows, func(r *partitionRow) bool { return len(r.inSync) > 1 })
+	rows = rowsWith(rows, func(r *partitionRow) bool { return len(r.InSync) > 1 })
 	if len(rows) == 0 {
 		return
 	}
@@ -76,7 +76,7 @@ func findSuccessors(ctx context.Context, client *bootstrap.Client, rows []*parti
 	for _, p := range partitions {
 		r := wanted[lookup.Partition{Topic: p.Topic, Index: p.Partition}]
 		i := slices.IndexFunc(p.Replicas, func(one *survey.Replica) bool {
-			return one.Node != r.leader && one.InSync && one.State == survey.Intact && slices.Contains(r.replicas, one.Node)
+			return one.Node != r.Leader && one.InSync && one.State == survey.Intact && slices.Contains(r.Replicas, one.Node)
 		})
 		if i >= 0 {
 			r.successor = &p.Replicas[i].Node
@@ -92,7 +92,7 @@ func (t tools) moveLeaders(rows []*partitionRow) (steps []shell.Step) {
 			what = fmt.Sprintf("the leader of %v to node %d, whose replica is", some[0].Partition, *some[0].successor)
 		}
 		successorFirst := func(r *partitionRow) []int32 {
-			others := slices.DeleteFunc(slices.Clone(r.replicas), func(id int32) bool { return id == *r.successor })
+			others := slices.DeleteFunc(slices.Clone(r.Replicas), func(id int32) bool { return id == *r.successor })
 			return slices.Insert(others, 0, *r.successor)
 		}
 		steps = slices.Concat([]shell.Step{
@@ -100,13 +100,13 @@ func (t tools) moveLeaders(rows []*partitionRow) (steps []shell.Step) {
 			{
 				Do:      shell.After,
 				Text:    "After the uploads have resumed, this restores the order of the replicas, and lets the first one lead:",
-				Command: t.elect(some, func(r *partitionRow) []int32 { return r.replicas }),
+				Command: t.elect(some, func(r *partitionRow) []int32 { return r.Replicas }),
 			},
 		}, leftOut(len(some), len(movable)))
 	}
 	var stuck []string
 	for _, r := range rows {
-		if r.successor == nil && len(r.replicas) > 1 {
+		if r.successor == nil && len(r.Replicas) > 1 {
 			stuck = append(stuck, r.String())
 		}
 	}
@@ -122,7 +122,7 @@ func (t tools) moveLeaders(rows []*partitionRow) (steps []shell.Step) {
 func (t tools) elect(rows []*partitionRow, order func(*partitionRow) []int32) string {
 	plan, list := shell.Plan{Version: 1}, shell.Plan{}
 	for _, r := range rows {
-		plan.Partitions = append(plan.Partitions, shell.Assignment{Topic: r.Topic, Partition: r.Index, Replicas: order(r), TopicID: r.topicID})
+		plan.Partitions = append(plan.Partitions, shell.Assignment{Topic: r.Topic, Partition: r.Index, Replicas: order(r), TopicID: r.TopicID})
 		list.Partitions = append(list.Partitions, shell.Assignment{Topic: r.Topic, Partition: r.Index})
 	}
 	return t.OnTopicsOf(plan, plan.PipeTo(t.Reassign(stdin, "--execute"))+" && "+list.PipeTo(t.Elect("preferred", stdin)))
@@ -165,7 +165,7 @@ func (t tools) endTransactions(rows []*partitionRow) []shell.Step {
 		// The sixth column is StartOffset.
 		listed := run("find-hanging") + " | " + shell.Line("awk", "{print} $6 == \""+start+"\" {found = 1} END {exit !found}")
 		finds = append(finds, run("describe-producers"))
-		aborts = append(aborts, t.OnTopic(r.Topic, r.topicID, listed+" && "+run("abort", "--start-offset", start)))
+		aborts = append(aborts, t.OnTopic(r.Topic, r.TopicID, listed+" && "+run("abort", "--start-offset", start)))
 	}
 	return slices.Concat(known.WithCommands(describes), find.WithCommands(finds), abort.WithCommands(aborts), leftOut(len(some), len(rows)))
 }
@@ -173,7 +173,7 @@ func (t tools) endTransactions(rows []*partitionRow) []shell.Step {
 func (t tools) showReplicas(rows []*partitionRow) []shell.Step {
 	var missing []int32
 	for _, r := range rows {
-		missing = append(missing, slices.DeleteFunc(slices.Clone(r.replicas), func(id int32) bool { return slices.Contains(r.inSync, id) })...)
+		missing = append(missing, slices.DeleteFunc(slices.Clone(r.Replicas), func(id int32) bool { return slices.Contains(r.InSync, id) })...)
 	}
 	text := "This shows the replicas and the ISR of each such partition:"
 	if len(missing) > 0 {
@@ -185,8 +185,8 @@ func (t tools) showReplicas(rows []*partitionRow) []shell.Step {
 func (t tools) raiseQuota(rows []*partitionRow) []shell.Step {
 	var leaders []int32
 	for _, r := range rows {
-		if !slices.Contains(leaders, r.leader) {
-			leaders = append(leaders, r.leader)
+		if !slices.Contains(leaders, r.Leader) {
+			leaders = append(leaders, r.Leader)
 		}
 	}
 	none := strconv.FormatInt(math.MaxInt64, 10)
@@ -199,9 +199,9 @@ func (t tools) raiseQuota(rows []*partitionRow) []shell.Step {
 		configs := func(args ...string) string {
 			return t.Command("kafka-configs.sh", append([]string{"--entity-type", "brokers", "--entity-name", strconv.Itoa(int(id))}, args...)...)
 		}
-		r := rows[slices.IndexFunc(rows, func(r *partitionRow) bool { return r.leader == id })]
+		r := rows[slices.IndexFunc(rows, func(r *partitionRow) bool { return r.Leader == id })]
 		shows = append(shows, configs("--describe", "--all")+" | "+shell.Line("grep", copyQuota))
-		raises = append(raises, t.OnTopic(r.Topic, r.topicID, configs("--alter", "--add-config", copyQuota+"="+none)))
+		raises = append(raises, t.OnTopic(r.Topic, r.TopicID, configs("--alter", "--add-config", copyQuota+"="+none)))
 	}
 	steps := slices.Concat(show.WithCommands(shows), raise.WithCommands(raises))
 	if len(leaders) > maxExamples {

@@ -219,15 +219,15 @@ func counted(rows []*partitionRow, nameOf func(*partitionRow) string) []string {
 }
 
 func (r *partitionRow) leaderName() string {
-	if r.leader < 0 {
+	if r.Leader < 0 {
 		return "no node"
 	}
-	return fmt.Sprintf("node %d", r.leader)
+	return fmt.Sprintf("node %d", r.Leader)
 }
 
 // place returns a text such as "orders-17 on node 2".
 func (r *partitionRow) place() string {
-	if r.leader < 0 {
+	if r.Leader < 0 {
 		return program.Printable(r.String()) + " without a leader"
 	}
 	return program.Printable(r.String()) + " on " + r.leaderName()

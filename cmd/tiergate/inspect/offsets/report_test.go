@@ -29,7 +29,7 @@ var kafka = tools{Kafka: shell.Kafka{Bootstrap: "kafka-1:9092", CommandConfig: "
 
 func judged(topic string, partition, leader int32, v overdue.Verdict) *partitionRow {
 	r := row(topic, partition, leader, 0, 0, 99, 100, 500)
-	r.replicas, r.inSync = []int32{1, 2, 3}, []int32{1, 2, 3}
+	r.Replicas, r.InSync = []int32{1, 2, 3}, []int32{1, 2, 3}
 	r.verdict, r.pendingBytes = v, new(int64(1<<30))
 	if v.Cause == overdue.CopyHangs {
 		r.successor = new(leader%3 + 1)
@@ -47,7 +47,7 @@ func TestReportOfEveryCauseAndState(t *testing.T) {
 	frozen := judged("ledger", 0, 1, overdue.Verdict{
 		State: overdue.Unknown, Gap: overdue.NoAge, Evidence: overdue.Evidence{Cause: overdue.BelowMinISR, InSync: 1, MinInSync: 2, Offset: 500},
 	})
-	frozen.inSync = []int32{1}
+	frozen.InSync = []int32{1}
 	rd := roundOf(frozen,
 		judged("audit", 0, 1, late(overdue.Evidence{Cause: overdue.CopiesFail, Failed: 36})),
 		judged("orders", 17, 2, late(overdue.Evidence{Cause: overdue.CopyHangs, For: 18 * time.Minute})),
@@ -159,7 +159,7 @@ func outage(cause overdue.Cause) *round {
 		topic := fmt.Sprintf("com.example.orders.payments.settled.v%d", i/5)
 		rd.rows = append(rd.rows, judged(topic, i%5, 1+i%2, late(overdue.Evidence{Cause: cause, For: time.Hour, Failed: 3})))
 	}
-	rd.rows[199].leader = 3
+	rd.rows[199].Leader = 3
 	rd.rows = append(rd.rows, judged("rare", 0, 1, overdue.Verdict{State: overdue.Overdue, Due: 3 * time.Minute}))
 	return rd
 }

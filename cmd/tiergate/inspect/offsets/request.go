@@ -73,27 +73,23 @@ func locate(ctx context.Context, client *bootstrap.Client, topics []string) (*of
 		t.nodes = append(t.nodes, b.NodeID)
 	}
 	var errs []error
+	var described []kmsg.MetadataResponseTopic
 	for _, topic := range resp.Topics {
 		name := *cmp.Or(topic.Topic, new(""))
-		if err := kerr.ErrorForCode(topic.ErrorCode); err != nil {
+		switch err := kerr.ErrorForCode(topic.ErrorCode); {
+		case err != nil:
 			errs = append(errs, fmt.Errorf("topic %q: %w", name, err))
-			continue
-		}
-		if len(topics) == 0 && (topic.IsInternal || codec.NeverTiered(name)) {
-			continue
-		}
-		for _, p := range topic.Partitions {
-			r := &partitionRow{
-				Partition: lookup.Partition{Topic: name, Index: p.Partition}, topicID: topic.TopicID,
-				leader: p.Leader, leaderEpoch: p.LeaderEpoch, replicas: p.Replicas, inSync: p.ISR, server: servers[p.Leader],
-			}
-			if err := kerr.ErrorForCode(p.ErrorCode); err != nil && p.Leader < 0 {
-				r.fail(err)
-			}
-			t.rows = append(t.rows, r)
+		case len(topics) > 0 || !topic.IsInternal && !codec.NeverTiered(name):
+			described = append(described, topic)
 		}
 	}
-	slices.SortFunc(t.rows, func(a, b *partitionRow) int { return a.Compare(b.Partition) })
+	for _, at := range monitor.Placements(described) {
+		r := &partitionRow{Placement: at, server: servers[at.Leader]}
+		if at.LeaderErr != nil {
+			r.fail(at.LeaderErr)
+		}
+		t.rows = append(t.rows, r)
+	}
 	return t, errors.Join(errs...)
 }
 
@@ -115,7 +111,7 @@ func eachLeader(rows []*partitionRow, read func([]*partitionRow)) {
 // readLeader fills in the offsets of one leader's partitions. It returns false if the leader cannot be reached, or is silent.
 func (s source) readLeader(ctx context.Context, rows []*partitionRow) (reached bool) {
 	ctx = bootstrap.Patient(ctx)
-	id, leader := rows[0].leader, rows[0].server
+	id, leader := rows[0].Leader, rows[0].server
 	fail := func(err error) {
 		err = cmp.Or(s.client.Unreachable(leader.address), fmt.Errorf("%s: %w", leader.address, inWords(err)))
 		for _, r := range rows {

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"tiergate/codec"
-	"tiergate/upstream/lookup"
+	"tiergate/upstream/monitor"
 	"tiergate/upstream/monitor/overdue"
 )
 
@@ -76,12 +76,7 @@ func (c cell) hopeless() bool {
 
 // partitionRow is a line of the table.
 type partitionRow struct {
-	lookup.Partition
-	topicID [16]byte
-	// leader is -1 if there is none. It and the next three fields are those of the Metadata response.
-	leader           int32
-	leaderEpoch      int32
-	replicas, inSync []int32
+	monitor.Placement
 	// server is the leader, or nil if it is not in the broker list.
 	server *server
 	cells  [columnCount]cell
@@ -100,7 +95,7 @@ type partitionRow struct {
 	oldest time.Time
 	// localBytes is the size of the leader's log, and pendingBytes an estimate. Each is nil if it is not known.
 	localBytes, pendingBytes *int64
-	// logEnd is that of overdue.Sample.
+	// logEnd is that of monitor.Partition.FrozenLogEnd.
 	logEnd int64
 	// successor is the replica that can take over from a leader whose copy hangs, or nil.
 	successor *int32

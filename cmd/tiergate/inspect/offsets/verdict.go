@@ -19,12 +19,8 @@ import (
 	"tiergate/upstream/survey"
 )
 
-const (
-	// sideTime bounds each request that only adds to a verdict, so that a silent broker does not hold up a round.
-	sideTime = 3 * time.Second
-	// hiddenEvery is the time between two searches for hidden topics. Each search makes every broker list all its logs.
-	hiddenEvery = 10 * time.Minute
-)
+// sideTime bounds each request that only adds to a verdict, so that a silent broker does not hold up a round.
+const sideTime = 3 * time.Second
 
 // round is a table with its verdicts.
 type round struct {
@@ -36,13 +32,13 @@ type round struct {
 
 // judge gives successive tables of one cluster their verdicts.
 type judge struct {
-	*bootstrap.Client
+	client   *bootstrap.Client
 	patterns []string
-	settings overdue.Settings
-	tracker  *monitor.Tracker
+	opts     monitor.Options
+	prober   *monitor.Prober
 	// decided are the partitions that have had a verdict.
 	decided map[lookup.Partition]bool
-	// clusterID is the cluster of the tracker's history.
+	// clusterID is the cluster of the prober's history.
 	clusterID string
 	// hidden is the result of the last search, and searched the time of the last one that has succeeded.
 	hidden   survey.Hidden
@@ -50,18 +46,17 @@ type judge struct {
 }
 
 func (c *Options) newJudge(client *bootstrap.Client) *judge {
-	// Only --watch and JSON show the ages.
-	settings := overdue.Settings{After: c.OverdueAfter, FetchBudget: int64(c.FetchBudget), NoAges: !c.Watch && !c.JSON, Disks: &overdue.Disks{}}
-	return &judge{Client: client, patterns: c.Topic, settings: settings}
+	return &judge{client: client, patterns: c.Topic, opts: monitor.Options{
+		Client: client, OverdueAfter: cmp.Or(c.OverdueAfter, overdue.After), FetchBudget: int64(c.FetchBudget),
+		NoAges: !c.Watch && !c.JSON, // Only --watch and JSON show the ages.
+	}}
 }
-
-// Settings implements overdue.Configured.
-func (j *judge) Settings() overdue.Settings { return j.settings }
 
 // addVerdicts completes a round. What takes longer than wait stays unknown.
 func (j *judge) addVerdicts(ctx context.Context, t *offsetTable, wait time.Duration) *round {
-	if id := j.ClusterID(); j.tracker == nil || id != j.clusterID {
-		j.tracker, j.clusterID = monitor.NewTracker(j), id
+	if id := j.client.ClusterID(); j.prober == nil || id != j.clusterID {
+		j.prober = monitor.NewProber(j.opts)
+		j.clusterID = id
 		j.hidden, j.searched = survey.Hidden{}, time.Time{}
 	}
 	limited, cancel := context.WithTimeout(ctx, wait)
@@ -70,37 +65,27 @@ func (j *judge) addVerdicts(ctx context.Context, t *offsetTable, wait time.Durat
 	var others sync.WaitGroup
 	others.Go(func() { j.findHidden(limited, t) })
 
-	j.settings.Disks.Nodes = t.nodes
-	samples := make([]overdue.Sample, len(t.rows))
-	for i, r := range t.rows {
-		samples[i] = r.sample()
-	}
+	probed := j.prober.RoundOf(limited, t.samples())
 	decided := make(map[lookup.Partition]bool, len(t.rows))
-	for i, verdict := range j.tracker.Update(limited, samples, t.began, t.ended) {
-		r := t.rows[i]
-		r.verdict = verdict
-		r.seemsHealthy = j.decided[r.Partition] && verdict.Due < cmp.Or(j.settings.After, overdue.After)/2
-		decided[r.Partition] = j.decided[r.Partition] || verdict.State != overdue.Unknown
-		r.config = samples[i].Config
-		r.oldest = samples[i].Oldest
-		r.localBytes = samples[i].LocalBytes
-		r.pendingBytes = samples[i].PendingBytes
-		r.logEnd = samples[i].LogEnd
+	for i, r := range t.rows {
+		r.show(probed.Partitions[i])
+		r.seemsHealthy = j.decided[r.Partition] && r.verdict.Due < j.opts.OverdueAfter/2
+		decided[r.Partition] = j.decided[r.Partition] || r.verdict.State != overdue.Unknown
 	}
 	j.decided = decided
-	findSuccessors(ctx, j.Client, rowsWith(t.rows, func(r *partitionRow) bool { return r.verdict.Cause == overdue.CopyHangs }))
+	findSuccessors(ctx, j.client, rowsWith(t.rows, func(r *partitionRow) bool { return r.verdict.Cause == overdue.CopyHangs }))
 	others.Wait()
-	rd.disks = disks{*j.settings.Disks, t.downNodes()}
+	rd.disks = disks{probed.Disks, t.downNodes()}
 	rd.hidden = j.hidden
 	return rd
 }
 
 func (j *judge) findHidden(ctx context.Context, t *offsetTable) {
-	if time.Since(j.searched) < hiddenEvery {
+	if time.Since(j.searched) < monitor.HiddenEvery {
 		return
 	}
 	opts := survey.Options{Timeout: overdue.TimeFor(overdue.LookupRequests, t.latency(), sideTime)}
-	found, err := survey.FindHidden(ctx, j.Client, j.patterns, topicsOf(t.rows), opts)
+	found, err := survey.FindHidden(ctx, j.client, j.patterns, topicsOf(t.rows), opts)
 	switch err = cmp.Or(err, ctx.Err()); {
 	case err == nil:
 		j.hidden, j.searched = found, time.Now()
@@ -111,19 +96,39 @@ func (j *judge) findHidden(ctx context.Context, t *offsetTable) {
 
 var errNotSearched = errors.New("the search for them has not finished")
 
-// sample returns what the tracker needs of a row.
-func (r *partitionRow) sample() overdue.Sample {
-	s := overdue.Sample{
-		Topic: r.Topic, TopicID: r.topicID, Partition: r.Index, Leader: r.leader, LeaderEpoch: r.leaderEpoch, Config: r.config,
-		Replicas: int32(len(r.replicas)), InSync: int32(len(r.inSync)), //nolint:gosec // counts
+// samples returns what the prober needs of a table.
+func (t *offsetTable) samples() monitor.Samples {
+	samples := monitor.Samples{Partitions: make([]monitor.Sample, len(t.rows)), Nodes: t.nodes, Began: t.began, Ended: t.ended}
+	for i, r := range t.rows {
+		samples.Partitions[i] = r.sample()
 	}
-	s.Latency = r.latency
+	return samples
+}
+
+func (r *partitionRow) sample() monitor.Sample {
+	s := monitor.Sample{Placement: r.Placement, Config: r.config, Latency: r.latency}
 	s.Responds = r.cells[columnEnd].state == cellReturned
 	start := r.cells[columnLocalLogStart]
 	if offsets, ok := r.offsets(); ok && start.state == cellReturned {
 		s.Offsets, s.LocalLogStart = &offsets, start.offset
 	}
 	return s
+}
+
+// show sets the fields that come with the verdict.
+func (r *partitionRow) show(p *monitor.Partition) {
+	r.verdict = p.Verdict()
+	r.config = p.Config()
+	r.oldest = p.Oldest
+	r.logEnd = p.FrozenLogEnd()
+	local, sized := p.LocalBytes()
+	if !sized {
+		return
+	}
+	r.localBytes = &local
+	if pending, known := p.PendingBytes(); known {
+		r.pendingBytes = &pending
+	}
 }
 
 func (r *partitionRow) untiered() bool { return r.config.RemoteStorage == codec.RemoteStorageDisabled }

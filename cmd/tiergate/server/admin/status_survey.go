@@ -26,14 +26,15 @@ type surveyed struct {
 func surveyedOf(all []*clusters.Cluster) surveyed {
 	s := surveyed{states: map[survey.State]int{}}
 	for _, one := range all {
-		for state, n := range one.Monitor.ReplicaStates() {
+		last := one.Monitor.Last()
+		for state, n := range last.ReplicaStates() {
 			s.states[state] += n
 		}
-		hidden, searched := one.Monitor.Hidden()
-		s.offline += one.Monitor.OfflineReplicas()
+		hidden, searched := last.Hidden()
+		s.offline += last.OfflineReplicas()
 		s.hidden = append(s.hidden, hidden.Topics...)
 		s.limited = s.limited || hidden.Unlisted != nil
-		s.unsearched = s.unsearched || !searched && len(one.Monitor.Partitions()) > 0
+		s.unsearched = s.unsearched || !searched && len(last.Partitions) > 0
 	}
 	return s
 }

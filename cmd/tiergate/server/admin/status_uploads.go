@@ -44,7 +44,8 @@ func readPartition(p *monitor.Partition) reading {
 func roundsOf(all []*clusters.Cluster) (rounds []round) {
 	for _, one := range all {
 		if one.Monitor != nil {
-			rounds = append(rounds, round{string(one.Name), one.Monitor.Partitions(), one.Monitor.LogDirs(), readPartition})
+			last := one.Monitor.Last()
+			rounds = append(rounds, round{string(one.Name), last.Partitions, last.LogDirs, readPartition})
 		}
 	}
 	return rounds

@@ -19,7 +19,6 @@ import (
 	"tiergate/rewrite"
 	"tiergate/upstream"
 	"tiergate/upstream/monitor"
-	"tiergate/upstream/monitor/overdue"
 )
 
 // Client reaches the brokers of a cluster. A reload keeps it unless its settings change.
@@ -147,21 +146,13 @@ func newMonitor(of config.NamedCluster, to *upstream.Cluster, log *slog.Logger, 
 	if err != nil {
 		return nil, err
 	}
-	settings := overdue.Settings{After: time.Duration(of.Monitor.OverdueAfter), FetchBudget: int64(of.Monitor.FetchBudget)}
 	return monitor.New(monitor.Options{
 		Topics: texts(of.Monitor.Topics), ExcludeTopics: texts(of.Monitor.ExcludeTopics), Uploads: UploadsOf(of.EarliestPendingUpload, to),
-		Client: monitorClient{client, settings}, Interval: time.Duration(of.Monitor.Interval), MaxPartitions: of.Monitor.MaxPartitions,
+		Client: client, Interval: time.Duration(of.Monitor.Interval), MaxPartitions: of.Monitor.MaxPartitions,
+		OverdueAfter: time.Duration(of.Monitor.OverdueAfter), FetchBudget: int64(of.Monitor.FetchBudget),
 		ByTopic: of.Monitor.Series == config.SeriesTopic, RemoteStorage: to, Logger: log, Registerer: metrics,
 	})
 }
-
-// monitorClient gives a monitor its settings.
-type monitorClient struct {
-	*upstream.Client
-	settings overdue.Settings
-}
-
-func (c monitorClient) Settings() overdue.Settings { return c.settings }
 
 func texts[T ~string](values []T) (list []string) {
 	for _, v := range values {
