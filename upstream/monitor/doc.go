@@ -5,6 +5,15 @@
 // each partition it reports the earliest pending upload offset (ListOffsets timestamp -6), the latest tiered offset
 // (-5), the end of the log (-1), the number of pending records, and the age of the oldest pending record.
 //
+// # The types
+//
+// A Prober runs one round, without locks, and returns a Round, which never changes. Its catalog knows the topics, and it
+// has a broker for each node. A Monitor repeats the rounds, lets its surveyor work between them, and publishes the last
+// Round for the metrics and the status page.
+//
+// `tiergate offsets` shows each offset with its own error, also of topics without remote storage. So it requests the offsets
+// itself, with Placements, a Reader and ReadTopics. If it needs verdicts, it passes the offsets to Prober.RoundOf.
+//
 // # One round
 //
 //	Metadata               of the monitored topics, from any broker
@@ -35,7 +44,7 @@
 // topic is not tiered. Otherwise the leader may just not know its uploads.
 //
 // Offsets only grow, and -5 <= -6 <= -1 always holds. The monitor requests them in that order, so the number of
-// pending records is never negative. If a broker does not support -6, upstream/monitor/tieredoffsets computes it.
+// pending records is never negative. If a broker does not support -6, a Reader computes it.
 //
 // # The evidence
 //
