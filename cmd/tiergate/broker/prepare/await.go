@@ -12,34 +12,25 @@ import (
 	"time"
 
 	"tiergate/cmd/tiergate/broker/placement"
+	"tiergate/cmd/tiergate/broker/prepare/outcome"
 	"tiergate/internal/output"
 	"tiergate/internal/program"
 )
 
-// clusterState is what the controllers have said. The values are those of the JSON output.
-type clusterState string
-
-const (
-	clusterNew      clusterState = "new"
-	clusterExists   clusterState = "exists"
-	clusterNoQuorum clusterState = "no_quorum"
-	clusterUnknown  clusterState = "unknown"
-)
-
 // clusterState returns "" if the controllers were not asked.
-func (s *site) clusterState() clusterState {
+func (s *site) clusterState() outcome.ClusterState {
 	switch q := s.quorum; {
 	case q == nil:
 		return ""
 	case q.History == placement.ExistingCluster:
-		return clusterExists
+		return outcome.ClusterExists
 	// With another manager, brokers create no topic by which the controllers could tell.
 	case q.History == placement.NewCluster && !s.hasOtherMetadataManager():
-		return clusterNew
+		return outcome.ClusterNew
 	case q.Responding > 0 && !q.Active:
-		return clusterNoQuorum
+		return outcome.ClusterNoQuorum
 	}
-	return clusterUnknown
+	return outcome.ClusterUnknown
 }
 
 func (s *site) askControllers(ctx context.Context) {
@@ -71,7 +62,7 @@ func (s *site) awaitBroker(ctx context.Context) error {
 		}
 
 		s.askControllers(ctx)
-		if s.clusterState() == clusterNew {
+		if s.clusterState() == outcome.ClusterNew {
 			return nil
 		}
 		limit := s.patienceWithoutBroker()
@@ -91,7 +82,7 @@ func (s *site) explainWait(err error) error {
 	switch {
 	case s.quorum != nil && s.quorum.Refusal != nil:
 		return errors.Join(err, s.quorum.Refusal)
-	case s.mustAwaitBroker(err) && s.clusterState() == clusterExists && s.options.inPod():
+	case s.mustAwaitBroker(err) && s.clusterState() == outcome.ClusterExists && s.options.inPod():
 		return fmt.Errorf("%w\nIf other brokers are running, -b is wrong. The chart takes it from prepare.bootstrapServers", err)
 	}
 	return err
@@ -112,7 +103,7 @@ func (s *site) patienceWithoutBroker() time.Duration {
 	switch {
 	case s.isOnlyController():
 		return 0 // No broker starts without the only controller.
-	case s.broker.IsController() && s.clusterState() == clusterNoQuorum && !s.quorum.NeedsFirst(s.broker.ID):
+	case s.broker.IsController() && s.clusterState() == outcome.ClusterNoQuorum && !s.quorum.NeedsFirst(s.broker.ID):
 		return s.options.Wait * 3 / 2 // The voter that is needed starts after --wait.
 	}
 	return s.options.Wait
@@ -122,8 +113,8 @@ func (s *site) patienceWithoutBroker() time.Duration {
 // disk could concern every broker, and a quorum may need this node, so none of these is a reason.
 func (s *site) mustAwaitBroker(err error) bool {
 	state := s.clusterState()
-	quorumWillTell := state == clusterNoQuorum && !s.broker.IsController() && !s.hasOtherMetadataManager()
-	return (state == clusterExists || quorumWillTell) && s.disk.allNew && errors.Is(err, placement.ErrNoBroker)
+	quorumWillTell := state == outcome.ClusterNoQuorum && !s.broker.IsController() && !s.hasOtherMetadataManager()
+	return (state == outcome.ClusterExists || quorumWillTell) && s.disk.allNew && errors.Is(err, placement.ErrNoBroker)
 }
 
 // awaitFenced waits until the cluster has noticed that the broker is down. Until then it leads, and is in sync.
@@ -136,7 +127,7 @@ func (s *site) awaitFenced(ctx context.Context) error {
 		if s.broker.IsController() {
 			s.askControllers(ctx)
 		}
-		noQuorum := s.broker.IsController() && s.clusterState() == clusterNoQuorum
+		noQuorum := s.broker.IsController() && s.clusterState() == outcome.ClusterNoQuorum
 		if !noQuorum && !s.metadata.lists(self) {
 			return nil
 		}
@@ -192,4 +183,29 @@ func (s *site) silentBrokers(ctx context.Context, m *metadata) (silent []int32) 
 		}
 	}
 	return silent
+}
+
+// If most voters lose their disks and start before the others, they form an empty cluster with the old cluster's id. A voter
+// that then starts with its disk truncates its metadata log, which may be the last one, and its broker drops its partitions.
+// Topics that were deleted on purpose look the same, so the run warns, and holds nothing back.
+
+// isStranger reports whether the node is a controller whose disk has topics, none of which the cluster knows.
+func (s *site) isStranger() bool {
+	if s.dirs.Running || !s.broker.IsController() || !s.dirs.HasMetadataLog() {
+		return false
+	}
+	if s.metadata == nil && s.clusterState() != outcome.ClusterNew {
+		return false // Nobody has said what the cluster has.
+	}
+
+	hasTopics := false
+	for pd := range s.dirs.PartitionDirs() {
+		if s.metadata != nil {
+			if p := s.metadata.partitions[pd.Partition]; p != nil && pd.HasTopic(p.topicID) {
+				return false
+			}
+		}
+		hasTopics = hasTopics || pd.HasTopicID()
+	}
+	return hasTopics
 }

@@ -13,6 +13,7 @@ import (
 
 	"tiergate/cache/tiered"
 	"tiergate/cmd/tiergate/broker/policy"
+	"tiergate/cmd/tiergate/broker/prepare/outcome"
 	"tiergate/proxy/replica"
 	"tiergate/upstream/remotemetadata"
 )
@@ -35,7 +36,7 @@ func (d *decider) checkCovered(ctx context.Context, all []*candidate) {
 			case errors.Is(err, kerr.TopicAuthorizationFailed):
 				c.why = policy.Reason(replica.MetadataDenied.String())
 			case err != nil:
-				c.why = metadataUnread
+				c.why = outcome.MetadataUnread
 				failure = err
 			default:
 				c.why = c.againstRemoteLog(segments)
@@ -76,9 +77,9 @@ func (c *candidate) againstRemoteLog(segments *tiered.Segments) policy.Reason {
 	}
 	switch from := c.firstGivenUp(); {
 	case !segments.Covers(c.log.TopicID, c.Index, epochs, from, c.log.End):
-		return notUploaded
+		return outcome.NotUploaded
 	case segments.DeliverLostRecords(c.log.TopicID, c.Index, epochs, from, c.log.End):
-		return divergedSegment
+		return outcome.DivergedSegment
 	}
 	return ""
 }

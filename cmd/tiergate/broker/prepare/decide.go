@@ -4,7 +4,6 @@
 package prepare
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -12,42 +11,11 @@ import (
 
 	"tiergate/cmd/tiergate/broker/logdir"
 	"tiergate/cmd/tiergate/broker/policy"
+	"tiergate/cmd/tiergate/broker/prepare/outcome"
 	"tiergate/internal/program"
 	"tiergate/proxy/replica"
 	"tiergate/upstream/lookup"
 )
-
-// Reasons that only this command has.
-const (
-	noLeader        policy.Reason = "no_leader"
-	leaderDamaged   policy.Reason = "leader_damaged"
-	notUploaded     policy.Reason = "not_in_remote_storage"
-	divergedSegment policy.Reason = "diverged_segment"
-	metadataUnread  policy.Reason = "metadata_unread"
-	keptLocal       policy.Reason = "kept_local"
-	mayLead         policy.Reason = "eligible_leader"
-	hasPartitionDir policy.Reason = "has_folder"
-	notWritten      policy.Reason = "not_written"
-	noLogDirChoice  policy.Reason = "log_dir_refused"
-)
-
-var sentences = map[policy.Reason]string{
-	noLeader:        "it has no leader",
-	leaderDamaged:   "its leader lacks the leader epochs of the remote log; \"tiergate replicas\" shows the repair",
-	keptLocal:       "--keep-local keeps all that it would copy",
-	mayLead:         "Kafka may elect this replica, so its log stays",
-	hasPartitionDir: "the broker has a directory for it",
-	notWritten:      "the run ended before its directory was written",
-	noLogDirChoice:  "the broker did not accept a log directory for it",
-	notUploaded:     "remote storage lacks records that the leader reports as uploaded; \"tiergate replicas\" shows the repair",
-	divergedSegment: "a remote segment has records that an unclean election has lost, and the replica would deliver them",
-	metadataUnread:  "__remote_log_metadata could not be read, so it is not known what remote storage has",
-	policy.Reason(replica.MetadataDenied.String()):     "__remote_log_metadata cannot be checked; grant READ on it to the principal",
-	policy.Reason(replica.AbortedTransaction.String()): "the replica would start inside an aborted transaction",
-	policy.Reason(replica.LaggingReplica.String()):     "another replica is down or still copying, so a full copy is the safe choice",
-}
-
-func sentence(why policy.Reason) string { return cmp.Or(sentences[why], why.Sentence()) }
 
 // candidate is a replica that may be prepared.
 type candidate struct {
@@ -108,7 +76,7 @@ func (d *decider) applyPolicy(c *candidate) {
 	c.why = d.options.policy().Against(&c.Facts)
 	switch {
 	case c.why == policy.NotKnown && c.Leader < 0:
-		c.why = noLeader
+		c.why = outcome.NoLeader
 	case c.why == policy.NotKnown:
 		c.again = true
 	case c.why == policy.NoUploadKnown: // a leader that has just started knows of none for up to 30 s
@@ -133,7 +101,7 @@ func (d *decider) findStarts(ctx context.Context, leader int32, led []*candidate
 		case c.Pending < 0:
 			c.why, c.again = policy.NotKnown, true
 		case c.Pending <= max(c.LocalStart, c.End):
-			c.why = keptLocal
+			c.why = outcome.KeptLocal
 		default:
 			open, wanted = append(open, c), append(wanted, replica.Wanted{Partition: c.Partition, Latest: c.Pending})
 		}
@@ -141,7 +109,7 @@ func (d *decider) findStarts(ctx context.Context, leader int32, led []*candidate
 	for i, found := range replica.DecideExact(ctx, d.cluster.Cluster, leader, d.target(), wanted) {
 		switch c := open[i]; {
 		case errors.Is(found.Err, replica.ErrLeaderLacksEpochs):
-			c.why = leaderDamaged
+			c.why = outcome.LeaderDamaged
 		case found.Outcome != replica.Skipped:
 			c.why = policy.Reason(found.Outcome.String())
 			c.again = found.Outcome == replica.Failed || found.Outcome == replica.Timeout
@@ -167,7 +135,7 @@ func (d *decider) placeStopped(ctx context.Context, partitions []*partition) (fu
 		switch {
 		case c.old == nil:
 		case eligible[c.Partition].has(d.broker.ID):
-			c.why = mayLead
+			c.why = outcome.MayLead
 		default:
 			c.End, c.OwnBytes, err = c.old.Measure()
 		}

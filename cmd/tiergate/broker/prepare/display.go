@@ -69,14 +69,9 @@ func (d *display) beginStep() { d.printed = time.Now() }
 // show wraps a text, but not its commands: they are to be copied.
 func (d *display) show(text string) {
 	for line := range strings.Lines(text) {
-		if !strings.HasPrefix(line, commandIndent) {
+		if !strings.HasPrefix(line, shell.Indent) {
 			line = d.size().Wrap(line)
 		}
 		fmt.Fprint(d.out, line)
 	}
 }
-
-const commandIndent = shell.Indent
-
-// command returns a command as an indented line of the output.
-func command(words ...string) string { return commandIndent + shell.Line(words...) + "\n" }

@@ -12,12 +12,11 @@
 //	          for a plan                   planned.go, reassignment.go, leftovers.go
 //	site      the disk and the cluster     site.go, open.go, await.go, metadata.go, cordon.go
 //	gatherer  facts for package recovery   judge.go, remotelog.go, others.go, followers.go, groups.go, coordinators.go,
-//	                                       drops.go, uncompared.go
+//	                                       drops.go
 //	decider   where replicas start         decide.go, keep.go; policy and proxy/replica have the rules
 //	writer    directories and elections    write.go, restore.go, elect.go
-//	report    what to do next              report.go, steps.go, stops.go, outage.go, podsteps.go, pod.go, commands.go,
-//	                                       resets.go, stranger.go, gone.go
-//	          what people read             text.go, recoverytext.go, reason.go
+//
+// A run ends with the data of package outcome, from which package advice chooses the steps, and package render words the text.
 //
 // # A prepared directory
 //

@@ -6,36 +6,20 @@ package prepare
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"maps"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"tiergate/cmd/tiergate/broker/logdir"
+	"tiergate/cmd/tiergate/broker/prepare/outcome"
 	"tiergate/cmd/tiergate/broker/recovery"
-	"tiergate/cmd/tiergate/shell"
-	"tiergate/internal/output"
-	"tiergate/internal/program"
 )
 
 // A restore lets a broker start although Kafka then drops an uncommitted tail. That tail can have the writes of hours with
 // acks=1, so the run says what the start costs, and where the records still are.
 
-// dropped is the end of a replica's log that Kafka drops once the broker has started.
+// dropped is an outcome.Dropped whose files may still move.
 type dropped struct {
-	name
-	// Node has the replica. It is this broker, or a running one that will follow it.
-	Node int32 `json:"node"`
-	// Start is the first offset, and End the one after the last.
-	Start int64 `json:"start"`
-	End   int64 `json:"end"`
-	// Records is an upper bound unless Exact is true.
-	Records int64 `json:"records"`
-	Exact   bool  `json:"exact"`
-	// Files have the records. Those of another broker are unknown.
-	Files []string `json:"files"`
-
+	outcome.Dropped
 	tail logdir.Tail
 }
 
@@ -87,11 +71,11 @@ func (g *gatherer) findDrops(ctx context.Context, all judgments) {
 }
 
 func droppedOf(j *judgment, node int32, drop recovery.Drop) dropped {
-	return dropped{name: nameOf(j.Partition), Node: node, Start: drop.From, End: drop.End, Records: drop.End - drop.From}
+	return dropped{Dropped: outcome.Dropped{Name: outcome.NameOf(j.Partition), Node: node, Start: drop.From, End: drop.End, Records: drop.End - drop.From}}
 }
 
-// allDropped returns result.Dropped.
-func (r *run) allDropped() []dropped {
+// allDropped returns outcome.Result.Dropped.
+func (r *run) allDropped() []outcome.Dropped {
 	if !r.options.Restore || !r.judged || r.result.HeldBack {
 		return nil
 	}
@@ -104,14 +88,14 @@ func (r *run) allDropped() []dropped {
 }
 
 // dropped returns the drops of all partitions, with the paths that their files have after the run.
-func (all judgments) dropped() []dropped {
-	rows := []dropped{}
+func (all judgments) dropped() []outcome.Dropped {
+	rows := []outcome.Dropped{}
 	for _, j := range all {
 		for _, row := range j.drops {
 			for _, segment := range row.tail.Segments {
 				row.Files = append(row.Files, filepath.Join(cmp.Or(j.movedTo(), row.tail.Dir), segment))
 			}
-			rows = append(rows, row)
+			rows = append(rows, row.Dropped)
 		}
 	}
 	return rows
@@ -125,81 +109,56 @@ func (j *judgment) movedTo() string {
 	return j.partitionDir.Replaced
 }
 
-// droppedText says how many records the start drops.
-func (res *result) droppedText() string {
-	if len(res.Dropped) == 0 {
+// whyUncompared returns "" if the log was compared, or needs no comparison.
+func (j *judgment) whyUncompared() outcome.Reason {
+	switch {
+	case j.Action != recovery.None, j.leader < 0 && !j.facts.Restore:
 		return ""
+	case j.facts.Local.Presence == recovery.CannotRead:
+		return outcome.UnreadableLog
+	case j.leader < 0 && j.isLeftToKafka():
+		return outcome.LossAccepted
+	case j.leader >= 0 && j.needsLeader() && j.leaderSays.leader == nil:
+		return outcome.UnknownReplica
+	case j.leader >= 0 && j.State == recovery.EpochsMissing:
+		return outcome.EpochsMissing
 	}
-	lines := [][]string{{"PARTITION", "NODE", "FIRST", "LAST", "RECORDS"}}
-	partitions := map[name]bool{}
-	sum := dropped{Exact: true}
-	for _, d := range res.Dropped {
-		records := d.upTo() + fmt.Sprint(d.Records)
-		lines = append(lines, []string{d.id().String(), fmt.Sprint(d.Node), fmt.Sprint(d.Start), fmt.Sprint(d.End - 1), records})
-		partitions[d.name] = true
-		sum.Records += d.Records
-		sum.Exact = sum.Exact && d.Exact
-	}
-	return fmt.Sprintf("A START OF NODE %d DROPS %s of %s, because the leader lacks them. Kafka alone does the same.\n%s",
-		res.Node, strings.ToUpper(sum.upTo()+countRecords(sum.Records)), program.Count(len(partitions), "partition"), tableText(lines)) +
-		"Kafka may have acknowledged these records, for example to producers with acks=1.\n"
+	return ""
 }
 
-func (d dropped) upTo() string {
-	if d.Exact {
-		return ""
-	}
-	return "up to "
-}
-
-// countRecords is program.Count for a number that can be large.
-func countRecords(n int64) string {
-	if n == 1 {
-		return "1 record"
-	}
-	return output.Grouped(n) + " records"
-}
-
-// saveSteps say what to copy before the start. After a run with --protect, the broker starts without the operator.
-func (r *report) saveSteps() []shell.Step {
-	const (
-		begin = "If you need the dropped records, first copy "
-		place = " to a place outside the log directories. "
-		names = "Partitions can have files of the same name, so keep the directories, as cp --parents does. "
-		end   = "kafka-dump-log.sh can read the copies"
-	)
-	if r.options.Protect || r.options.inPod() {
-		return nil
-	}
-	var files []string
-	directories := map[int32][]string{}
-	for _, d := range r.result.Dropped {
-		files = append(files, d.Files...)
-		if len(d.Files) == 0 {
-			directories[d.Node] = append(directories[d.Node], d.id().String())
+// noteUnread notes the logs that could not be compared. A later judgment replaces an earlier one.
+func (g *gatherer) noteUnread(all judgments) {
+	for _, j := range all {
+		delete(g.unread, j.Partition)
+		if j.whyUncompared() != "" {
+			g.unread[j.Partition] = j
 		}
 	}
-
-	var steps []shell.Step
-	if len(files) > 0 {
-		text := begin + "these files" + place + names + end + ":"
-		steps = append(steps, shell.Step{Do: shell.Save, Nodes: []int32{r.result.Node}, Files: files, Text: text})
-	}
-	for _, node := range slices.Sorted(maps.Keys(directories)) {
-		text := fmt.Sprintf("%sthe directories of %s on node %d%s.", begin, output.Listed(directories[node]), node, place+end)
-		steps = append(steps, shell.Step{Do: shell.Save, Nodes: []int32{node}, Text: text})
-	}
-	return steps
 }
 
-// filesText lists the files of a step.
-func filesText(files []string) string {
-	var out strings.Builder
-	for _, file := range files[:min(len(files), maxRows)] {
-		out.WriteString(command(file))
+// allUncompared returns outcome.Result.NotCompared.
+func (r *run) allUncompared() []outcome.Uncompared {
+	if !r.judged || r.result.HeldBack {
+		return nil
 	}
-	if len(files) > maxRows {
-		fmt.Fprintf(&out, "... and %d more; --json has all\n", len(files)-maxRows)
+	rows := []outcome.Uncompared{}
+	for _, j := range r.gatherer.unread {
+		row := outcome.Uncompared{Name: outcome.NameOf(j.Partition), Reason: j.whyUncompared()}
+		if j.loadErr != nil {
+			row.Detail = j.loadErr.Error()
+		}
+		rows = append(rows, row)
 	}
-	return out.String()
+	if r.options.Restore && r.metadata != nil {
+		for _, p := range r.replicas(r.isLeftOut) {
+			rows = append(rows, outcome.Uncompared{Name: outcome.NameOf(p.Partition), Reason: outcome.NotChosen})
+		}
+	}
+	slices.SortFunc(rows, func(a, b outcome.Uncompared) int { return a.ID().Compare(b.ID()) })
+	return rows
+}
+
+// isLeftOut reports whether --topic or --exclude-topic is all that keeps a restore from comparing a log.
+func (r *run) isLeftOut(p *partition) bool {
+	return !r.options.policy().Chosen(p.Topic) && r.dirs.PartitionDir(p.Partition) != nil && r.gatherer.unread[p.Partition] == nil
 }

@@ -168,7 +168,8 @@ func TestWhatAStartDrops(t *testing.T) {
 				got = unknown
 			}
 			for _, d := range res.Dropped {
-				got += fmt.Sprintf("node %d, %d to %d: %s%d", d.Node, d.Start, d.End, d.upTo(), d.Records)
+				upTo := map[bool]string{false: "up to "}[d.Exact]
+				got += fmt.Sprintf("node %d, %d to %d: %s%d", d.Node, d.Start, d.End, upTo, d.Records)
 				if (d.Node == self) != (len(d.Files) == 1) {
 					t.Errorf("the files are %q", d.Files)
 				}

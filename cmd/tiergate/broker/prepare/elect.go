@@ -13,13 +13,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/cmd/tiergate/broker/placement"
+	"tiergate/cmd/tiergate/broker/prepare/outcome"
 )
 
 // elect makes the longest running replica the leader of each partition, and returns those that have got one.
 //
 // An unclean election takes the first running replica of the assignment. So the longest replica is put first for the
 // election, which moves no data. kafka-reassign-partitions.sh refuses that while one of the brokers is down.
-func (w *writer) elect(ctx context.Context, all judgments) ([]name, error) {
+func (w *writer) elect(ctx context.Context, all judgments) ([]outcome.Name, error) {
 	// A signal or --timeout should not leave the replicas in another order.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), placement.RequestTimeout)
 	defer cancel()
@@ -35,7 +36,7 @@ func (w *writer) elect(ctx context.Context, all judgments) ([]name, error) {
 		}
 	}
 
-	var elected []name
+	var elected []outcome.Name
 	err = w.reorder(ctx, misordered, (*judgment).longestFirst)
 	if err == nil {
 		elected, err = w.electUncleanly(ctx, all)
@@ -75,7 +76,7 @@ func (w *writer) reorder(ctx context.Context, all judgments, order func(*judgmen
 	return w.electionError(code)
 }
 
-func (w *writer) electUncleanly(ctx context.Context, all judgments) (elected []name, err error) {
+func (w *writer) electUncleanly(ctx context.Context, all judgments) (elected []outcome.Name, err error) {
 	const unclean = 1
 	req := kmsg.NewPtrElectLeadersRequest()
 	req.ElectionType = unclean
@@ -95,7 +96,7 @@ func (w *writer) electUncleanly(ctx context.Context, all judgments) (elected []n
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			if p.ErrorCode == 0 {
-				elected = append(elected, name{Topic: t.Topic, Partition: p.Partition})
+				elected = append(elected, outcome.Name{Topic: t.Topic, Partition: p.Partition})
 			} else if p.ErrorCode != kerr.ElectionNotNeeded.Code {
 				code = cmp.Or(code, p.ErrorCode)
 			}

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/cmd/tiergate/broker/prepare/outcome"
 	"tiergate/cmd/tiergate/broker/recovery"
 	"tiergate/upstream/lookup"
 )
@@ -26,34 +27,21 @@ const (
 	shorterResetTimeout = 30 * time.Second
 )
 
-// The types of groups that have offsets, as ListGroups names their protocols.
-const (
-	consumerGroup = "consumer"
-	shareGroup    = "share"
-	streamsGroup  = "streams"
-)
-
-// groupAhead is a committed offset beyond the records that a group has read of a restored partition. The group would miss
-// some records.
+// groupAhead is an outcome.GroupAhead with the judgment of its partition.
 type groupAhead struct {
-	Group string `json:"group"`
-	Type  string `json:"type"`
-	name
-	Committed int64 `json:"committed"`
-	End       int64 `json:"end"`
-	// ResetTo is the highest offset from which the group is certain to skip nothing. It is nil if that is unknown.
-	ResetTo *int64 `json:"reset_to"`
-	// FallbackTo takes the place of an unknown ResetTo if the stopped brokers that Kafka can elect never return.
-	FallbackTo *int64 `json:"fallback_reset_to"`
-	// MaxRepeated is the most records that the group reads again after that reset.
-	MaxRepeated int64 `json:"max_repeated"`
-	// ShorterTo repeats nothing, but skips records if the partition has had another history. It is nil unless the
-	// reset goes to the log start, and nothing shows such a history.
-	ShorterTo *int64 `json:"shorter_reset_to"`
-
+	outcome.GroupAhead
 	of *judgment
 	// epoch is that of recovery.Commit.
 	epoch int32
+}
+
+// withHistory returns the group for the result. It is called at the end, since a judgment can be abandoned until then.
+func (g groupAhead) withHistory() outcome.GroupAhead {
+	g.Replays = g.Target() <= g.of.facts.Remote.Start()
+	g.HasBranches = len(g.of.branches) > 0
+	g.MayKeepOtherHistory = g.of.mayKeepOtherHistory()
+	g.Successors = g.of.facts.Successors()
+	return g.GroupAhead
 }
 
 func (g groupAhead) commit() recovery.Commit {
@@ -68,7 +56,7 @@ func (g groupAhead) lacksBranches() bool {
 // mayResumeAtEnd reports whether the group gets a shorter reset, provided that the partition has no branches. The tool
 // for share groups cannot set an offset.
 func (g groupAhead) mayResumeAtEnd() bool {
-	return g.Type != shareGroup && !g.of.mayKeepOtherHistory() && g.of.facts.Remote.MayHaveReadAll(g.commit())
+	return g.Type != outcome.ShareGroup && !g.of.mayKeepOtherHistory() && g.of.facts.Remote.MayHaveReadAll(g.commit())
 }
 
 // awaitsShorterReset reports whether a shorter reset depends on uploads that have not been read. A run that holds the
@@ -76,9 +64,6 @@ func (g groupAhead) mayResumeAtEnd() bool {
 func (g groupAhead) awaitsShorterReset() bool {
 	return g.of.branches == nil && !g.of.postponed && g.mayResumeAtEnd()
 }
-
-// target returns the offset of the printed reset.
-func (g groupAhead) target() int64 { return *cmp.Or(g.ResetTo, g.FallbackTo) }
 
 // withReset completes a group that must resume at an offset.
 func (g groupAhead) withReset(resume int64) groupAhead {
@@ -180,7 +165,7 @@ func (g *gatherer) commits(ctx context.Context, all judgments) ([]groupAhead, er
 	s.listGroups(ctx)
 	var committing []string
 	for group, groupType := range s.types {
-		if groupType == shareGroup {
+		if groupType == outcome.ShareGroup {
 			s.readShareOffsets(ctx, group)
 		} else {
 			committing = append(committing, group)
@@ -189,7 +174,7 @@ func (g *gatherer) commits(ctx context.Context, all judgments) ([]groupAhead, er
 	for some := range slices.Chunk(committing, groupsPerRequest) {
 		s.readOffsets(ctx, some)
 	}
-	slices.SortFunc(s.commits, func(a, b groupAhead) int { return cmp.Or(strings.Compare(a.Group, b.Group), a.id().Compare(b.id())) })
+	slices.SortFunc(s.commits, func(a, b groupAhead) int { return cmp.Or(strings.Compare(a.Group, b.Group), a.ID().Compare(b.ID())) })
 	return s.commits, s.err
 }
 
@@ -210,7 +195,7 @@ func (s *groupSearch) listGroups(ctx context.Context) {
 		s.fail(kerr.ErrorForCode(resp.ErrorCode))
 		for _, g := range resp.Groups {
 			// A group that only commits offsets has no protocol.
-			if groupType := cmp.Or(g.ProtocolType, consumerGroup); slices.Contains([]string{consumerGroup, shareGroup, streamsGroup}, groupType) {
+			if groupType := cmp.Or(g.ProtocolType, outcome.ConsumerGroup); slices.Contains([]string{outcome.ConsumerGroup, outcome.ShareGroup, outcome.StreamsGroup}, groupType) {
 				s.types[g.Group] = groupType
 			}
 		}
@@ -236,7 +221,8 @@ func (s *groupSearch) readOffsets(ctx context.Context, groups []string) {
 					s.fail(kerr.ErrorForCode(p.ErrorCode))
 					continue
 				}
-				s.add(groupAhead{Group: g.Group, name: name{topic, p.Partition}, Committed: p.Offset, epoch: p.LeaderEpoch})
+				id := lookup.Partition{Topic: topic, Index: p.Partition}
+				s.add(g.Group, id, recovery.Commit{Offset: p.Offset, Epoch: p.LeaderEpoch})
 			}
 		}
 	}
@@ -279,7 +265,7 @@ func (s *groupSearch) readShareOffsets(ctx context.Context, group string) {
 					read[id] = true
 					// The stored start offset lags behind the records that were acknowledged after it.
 					reached := p.StartOffset + int64(max(p.DeliveryCompleteCount, 0))
-					s.add(groupAhead{Group: group, name: nameOf(id), Committed: reached, epoch: -1})
+					s.add(group, id, recovery.Commit{Offset: reached, Epoch: -1})
 				} else if p.ErrorCode != kerr.NotCoordinator.Code {
 					cause = cmp.Or(cause, kerr.ErrorForCode(p.ErrorCode))
 				}
@@ -295,13 +281,12 @@ func (s *groupSearch) readShareOffsets(ctx context.Context, group string) {
 	s.fail(fmt.Errorf("share group %s: %w", group, cmp.Or[error](cause, kerr.CoordinatorNotAvailable)))
 }
 
-// add completes a commit. A group without an offset in a partition has -1.
-func (s *groupSearch) add(c groupAhead) {
-	c.of = s.restored[c.id()]
-	if c.of == nil || c.Committed < 0 {
+// add keeps a commit in a restored partition. A group without an offset in a partition has -1.
+func (s *groupSearch) add(group string, p lookup.Partition, c recovery.Commit) {
+	j := s.restored[p]
+	if j == nil || c.Offset < 0 {
 		return
 	}
-	c.Type = s.types[c.Group]
-	c.End = c.of.remote.End
-	s.commits = append(s.commits, c)
+	row := outcome.GroupAhead{Group: group, Type: s.types[group], Name: outcome.NameOf(p), Committed: c.Offset, End: j.remote.End}
+	s.commits = append(s.commits, groupAhead{GroupAhead: row, of: j, epoch: c.Epoch})
 }

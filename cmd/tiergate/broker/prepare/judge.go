@@ -15,6 +15,7 @@ import (
 	"tiergate/cache/tiered"
 	"tiergate/cmd/tiergate/broker/logdir"
 	"tiergate/cmd/tiergate/broker/placement"
+	"tiergate/cmd/tiergate/broker/prepare/outcome"
 	"tiergate/cmd/tiergate/broker/recovery"
 	"tiergate/codec"
 	"tiergate/internal/program"
@@ -40,13 +41,13 @@ type judgment struct {
 	loadErr      error
 	// remote is valid if refusal is empty. Otherwise refusal says why the remote log is not known.
 	remote  remoteLog
-	refusal reason
+	refusal outcome.Reason
 	// branches are what the remote log lacks of other histories. They are nil until a group has needed them.
 	branches recovery.Branches
 	// allowsUnclean means that the topic is known to allow unclean elections.
 	allowsUnclean bool
 	// unrequested is the reason if the partition needs a restore, and the flags do not ask for one.
-	unrequested reason
+	unrequested outcome.Reason
 	// leaderSays is valid if the partition has a leader.
 	leaderSays leaderResponse
 	// done means that the action was carried out, and postponed that it is left to the run that lets the broker start.
@@ -65,11 +66,6 @@ func (j *judgment) isAbandoned() bool { return j.Action != recovery.None && !j.d
 // awaitsBroker reports whether the partition may have no leader until the broker starts.
 func (j *judgment) awaitsBroker() bool { return j.leader < 0 && j.facts.AffectsElection() }
 
-// staysDespiteDiscard reports whether --discard-local names a log that nothing can replace.
-func (j *judgment) staysDespiteDiscard() bool {
-	return j.facts.DiscardLocal && j.leader < 0 && j.facts.Remote.Knowledge != recovery.Known && j.facts.Local.End > 0
-}
-
 // judgments are those of one broker.
 type judgments []*judgment
 
@@ -78,7 +74,7 @@ func (all judgments) where(keep func(*judgment) bool) judgments {
 }
 
 // holding returns the judgments that hold the broker back for one of the reasons.
-func (all judgments) holding(reasons ...reason) judgments {
+func (all judgments) holding(reasons ...outcome.Reason) judgments {
 	return all.where(func(j *judgment) bool { return j.Hold && slices.Contains(reasons, j.reason()) })
 }
 
@@ -92,9 +88,9 @@ type gatherer struct {
 }
 
 func (g *gatherer) newJudgment(p *partition) *judgment {
-	j := &judgment{partition: p, partitionDir: g.dirs.PartitionDir(p.Partition), unrequested: notRequested}
+	j := &judgment{partition: p, partitionDir: g.dirs.PartitionDir(p.Partition), unrequested: outcome.NotRequested}
 	if g.options.Restore {
-		j.unrequested = notChosen
+		j.unrequested = outcome.NotChosen
 	}
 	j.Action = recovery.None
 	j.facts = recovery.Facts{
@@ -168,12 +164,12 @@ func (g *gatherer) settleEmptyMetadata(all judgments) {
 		empty[j.Partition] = j.State == recovery.Absent && j.facts.IsEmptyEverywhere()
 	}
 
-	for _, j := range all.holding(metadataOffline) {
+	for _, j := range all.holding(outcome.MetadataOffline) {
 		source := sources[tiered.MetadataPartition(j.topicID, j.Index, len(sources))]
 		if j.State != recovery.Absent || !empty[source.Partition] {
 			continue
 		}
-		j.refusal = noSegment
+		j.refusal = outcome.NoSegment
 		j.remote.err = fmt.Errorf("%s is empty on every replica, so nothing was uploaded, or its metadata is lost", source)
 		j.facts.Remote.Knowledge = recovery.NoSegments
 		j.Decision = recovery.Decide(j.facts)
@@ -183,7 +179,7 @@ func (g *gatherer) settleEmptyMetadata(all judgments) {
 
 // unblockMetadata advises elections for the metadata topic, if the broker and that topic wait for each other.
 func unblockMetadata(all judgments) {
-	if len(all.holding(metadataOffline)) == 0 {
+	if len(all.holding(outcome.MetadataOffline)) == 0 {
 		return
 	}
 	for _, j := range all.where(func(j *judgment) bool { return j.Topic == codec.RemoteLogMetadata && !j.Hold }) {
@@ -246,7 +242,7 @@ func (g *gatherer) addClaims(ctx context.Context, all []*judgment) {
 
 // markUnchecked marks the stopped replicas of a partition to restore that --checked leaves out.
 func (g *gatherer) markUnchecked(j *judgment) {
-	if !j.facts.Restore || j.refusal == notTiered {
+	if !j.facts.Restore || j.refusal == outcome.NotTiered {
 		return
 	}
 	for i, other := range j.facts.Others {
@@ -271,12 +267,12 @@ func claimOf(node int32, p *partition, eligible eligibleReplicas, known bool) re
 func (g *gatherer) refuseByConfig(j *judgment, config placement.TopicConfig) {
 	switch {
 	case !mayHaveRemoteLog(j.Topic, config):
-		j.refusal = notTiered
+		j.refusal = outcome.NotTiered
 	case config.Err != nil:
-		j.refusal = noConfig
+		j.refusal = outcome.NoConfig
 		j.remote.err = config.Err
 	case g.hasOtherMetadataManager():
-		j.refusal = otherManager
+		j.refusal = outcome.OtherManager
 	}
 }
 
@@ -359,7 +355,7 @@ func (g *gatherer) addLocalLogs(ctx context.Context, loader *logdir.Loader, all 
 		g.display.slowProgress("loading", i, len(all), func() string { return "Reading " + program.Count(len(all)-i, "more local log") + "." })
 		// Outside a restore, only damage below the end of the remote log changes a decision.
 		verifyBelow := j.facts.Remote.End
-		if j.facts.Restore && j.refusal != notTiered {
+		if j.facts.Restore && j.refusal != outcome.NotTiered {
 			verifyBelow = math.MaxInt64
 		}
 		j.load(ctx, loader, verifyBelow)

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 
+	"tiergate/cmd/tiergate/broker/prepare/outcome"
 	"tiergate/cmd/tiergate/broker/recovery"
 )
 
@@ -54,10 +55,10 @@ func (r *run) latchForWriting(all judgments) error {
 func (r *run) mayLift(end string) bool {
 	o := r.options
 	if !o.acceptsEveryLoss() {
-		return end == endComplete && r.judged && !r.postponed && o.Restore
+		return end == outcome.EndComplete && r.judged && !r.postponed && o.Restore
 	}
 	// The flag ends every hold, even if no broker responds. But half a restore is worse than none, so it needs another run.
-	isHalfDone := end == endStopped || slices.ContainsFunc(r.judgments, (*judgment).isAbandoned)
+	isHalfDone := end == outcome.EndStopped || slices.ContainsFunc(r.judgments, (*judgment).isAbandoned)
 	return o.Protect || !isHalfDone
 }
 
@@ -82,16 +83,16 @@ func (r *run) sumLatch() {
 		return
 	}
 	if res.HeldBack && r.options.mayLatch() {
-		res.latchErr = cmp.Or(r.dirs.LatchMetadata(), r.dirs.Latch())
+		res.LatchErr = cmp.Or(r.dirs.LatchMetadata(), r.dirs.Latch())
 		r.lifted = false
 	}
 
 	if r.lifted {
-		res.unlatched = r.latched
+		res.Unlatched = r.latched
 		return
 	}
-	res.latchDirs, res.latchFiles = r.dirs.Latches()
+	res.LatchDirs, res.LatchFiles = r.dirs.Latches()
 	res.Latched = r.dirs.Latched()
-	res.risksCleanShutdown = len(res.latchFiles) == 0 && !r.dirs.Crashed()
+	res.RisksCleanShutdown = len(res.LatchFiles) == 0 && !r.dirs.Crashed()
 	res.HeldBack = res.HeldBack || res.Latched
 }

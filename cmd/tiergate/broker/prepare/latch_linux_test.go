@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/cmd/tiergate/broker/logdir"
+	"tiergate/cmd/tiergate/broker/prepare/outcome"
 	"tiergate/test/kit/stand"
 	"tiergate/upstream/lookup"
 )
@@ -60,7 +61,7 @@ func (s *scene) files() map[string]string {
 	return files
 }
 
-func (s *scene) lastResult() (res result) {
+func (s *scene) lastResult() (res outcome.Result) {
 	lines := strings.Split(strings.TrimSpace(s.stdout.String()), "\n")
 	stand.Must(s.tb, json.Unmarshal([]byte(lines[len(lines)-1]), &res))
 	return res

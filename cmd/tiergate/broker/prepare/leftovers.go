@@ -13,6 +13,8 @@ import (
 
 	"tiergate/cmd/tiergate/broker/logdir"
 	"tiergate/cmd/tiergate/broker/placement"
+	"tiergate/cmd/tiergate/broker/prepare/outcome"
+	"tiergate/cmd/tiergate/broker/prepare/render"
 	"tiergate/upstream/lookup"
 )
 
@@ -39,7 +41,7 @@ func (r *run) removeLeftovers(ctx context.Context) error {
 	}
 	err := r.remove(ctx, partitionDirs)
 	if n := len(r.result.Removed); n > 0 {
-		r.display.note(fmt.Sprintf("Removed %s that an earlier run had left unused.", countDirectories(n, "")))
+		r.display.note(fmt.Sprintf("Removed %s that an earlier run had left unused.", render.CountDirectories(n, "")))
 	}
 	return err
 }
@@ -66,7 +68,7 @@ func (r *run) remove(ctx context.Context, partitionDirs []*logdir.PartitionDir) 
 			}
 			if removed {
 				r.dirs.Forget(pd)
-				r.result.Removed = append(r.result.Removed, nameOf(pd.Partition))
+				r.result.Removed = append(r.result.Removed, outcome.NameOf(pd.Partition))
 			}
 		}
 	}

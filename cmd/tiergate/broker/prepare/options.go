@@ -17,6 +17,7 @@ import (
 
 	"tiergate/cmd/tiergate/broker/brokerfile"
 	"tiergate/cmd/tiergate/broker/policy"
+	"tiergate/cmd/tiergate/broker/prepare/outcome"
 	"tiergate/cmd/tiergate/broker/recovery"
 	"tiergate/internal/input/parse"
 	"tiergate/internal/program"
@@ -70,7 +71,7 @@ func (o *Options) policy() policy.Policy {
 // flagsFor returns what the operator has allowed for a partition.
 func (o *Options) flagsFor(p lookup.Partition) recovery.Flags {
 	matches := func(patterns []string) bool {
-		return lookup.Matches(p.Topic, patterns...) || lookup.Matches(patternOf(p), patterns...)
+		return lookup.Matches(p.Topic, patterns...) || lookup.Matches(outcome.NameOf(p).Pattern(), patterns...)
 	}
 	return recovery.Flags{
 		Restore:      o.Restore && o.policy().Chosen(p.Topic),
@@ -85,9 +86,6 @@ func (o *Options) leavesOut(node int32) bool {
 }
 
 func (o *Options) acceptsEveryLoss() bool { return slices.Contains(o.AcceptLoss, "*") }
-
-// patternOf names a partition as Kafka's tools do. The form with a hyphen could also be the name of a topic.
-func patternOf(p lookup.Partition) string { return fmt.Sprintf("%s:%d", p.Topic, p.Index) }
 
 // check examines the flags together with all variables, also those that will not count.
 func (o *Options) check() error {

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/cmd/tiergate/broker/logdir"
+	"tiergate/cmd/tiergate/broker/prepare/outcome"
 	"tiergate/cmd/tiergate/shell"
 	"tiergate/codec"
 	"tiergate/test/kit/stand"
@@ -21,7 +22,7 @@ import (
 
 // isVoter makes the node a controller that has its metadata log, and that the quorum lacks.
 func (s *scene) isVoter() {
-	s.hasController(clusterNoQuorum, combined)
+	s.hasController(outcome.ClusterNoQuorum, combined)
 	s.isFormatted()
 	s.hasUsedDisk()
 	s.write(s.dirs[0]+"/__cluster_metadata-0/00000000000000000000.log", nil)
@@ -77,28 +78,28 @@ func failsWith(s *scene, topic string, code int16) {
 }
 
 // holds has a scene for each kind of hold, and says whether only a controller can end it.
-var holds = map[reason]struct {
+var holds = map[outcome.Reason]struct {
 	change      func(*scene)
 	needsQuorum bool
 }{
-	notRequested:     {change: (*scene).doesNotRestore},
-	notChosen:        {change: func(s *scene) { s.Topic = []string{"other"} }},
-	metadataCut:      {change: func(s *scene) { s.metadataLog().start = 1 }},
-	uncheckedReplica: {change: func(s *scene) { s.Checked = nil }},
-	epochsMissing:    {change: func(s *scene) { s.hasLog(420); s.write(s.dirs[0]+"/orders-0/00000000000000000420.index", nil) }},
-	diverged:         {change: func(s *scene) { s.hasLog(120) }},
-	unreadableLog:    {change: (*scene).hasOnlyAFutureLog},
-	shortReplica:     {change: (*scene).hasShortLastBroker},
-	divergedReplica:  {change: (*scene).hasLedTooEarly},
-	leaderBehind:     {change: (*scene).followsLeader},
+	outcome.NotRequested:     {change: (*scene).doesNotRestore},
+	outcome.NotChosen:        {change: func(s *scene) { s.Topic = []string{"other"} }},
+	outcome.MetadataCut:      {change: func(s *scene) { s.metadataLog().start = 1 }},
+	outcome.UncheckedReplica: {change: func(s *scene) { s.Checked = nil }},
+	outcome.EpochsMissing:    {change: func(s *scene) { s.hasLog(420); s.write(s.dirs[0]+"/orders-0/00000000000000000420.index", nil) }},
+	outcome.Diverged:         {change: func(s *scene) { s.hasLog(120) }},
+	outcome.UnreadableLog:    {change: (*scene).hasOnlyAFutureLog},
+	outcome.ShortReplica:     {change: (*scene).hasShortLastBroker},
+	outcome.DivergedReplica:  {change: (*scene).hasLedTooEarly},
+	outcome.LeaderBehind:     {change: (*scene).followsLeader},
 
-	longerReplica:   {func(s *scene) { s.down[2] = false }, true},
-	uncleanElection: {func(s *scene) { s.configs["unclean.leader.election.enable"] = "true" }, true},
-	unknownReplica:  {func(s *scene) { s.down[2] = false; failsWith(s, "orders", kerr.NotLeaderForPartition.Code) }, true},
-	metadataOffline: {func(s *scene) { s.metadataLog().leader = -1 }, true},
-	metadataDenied:  {func(s *scene) { failsWith(s, codec.RemoteLogMetadata, kerr.TopicAuthorizationFailed.Code) }, true},
-	metadataStalled: {func(s *scene) { failsWith(s, codec.RemoteLogMetadata, kerr.OffsetNotAvailable.Code) }, true},
-	noConfig: {func(s *scene) {
+	outcome.LongerReplica:   {func(s *scene) { s.down[2] = false }, true},
+	outcome.UncleanElection: {func(s *scene) { s.configs["unclean.leader.election.enable"] = "true" }, true},
+	outcome.UnknownReplica:  {func(s *scene) { s.down[2] = false; failsWith(s, "orders", kerr.NotLeaderForPartition.Code) }, true},
+	outcome.MetadataOffline: {func(s *scene) { s.metadataLog().leader = -1 }, true},
+	outcome.MetadataDenied:  {func(s *scene) { failsWith(s, codec.RemoteLogMetadata, kerr.TopicAuthorizationFailed.Code) }, true},
+	outcome.MetadataStalled: {func(s *scene) { failsWith(s, codec.RemoteLogMetadata, kerr.OffsetNotAvailable.Code) }, true},
+	outcome.NoConfig: {func(s *scene) {
 		on(s, func(_ int32, _ kmsg.Request, r *kmsg.DescribeConfigsResponse) {
 			r.Resources[0].ErrorCode = kerr.UnknownServerError.Code
 		})
@@ -119,7 +120,7 @@ func TestNoHoldWaitsForWhatItPrevents(t *testing.T) {
 
 			_, out := s.run(t.Context())
 			res := s.lastResult()
-			if !res.HeldBack || res.Recovery[0].Reason != why {
+			if !res.HeldBack || res.Judgments[0].Reason != why {
 				t.Fatalf("the scene has another hold:\n%s", out)
 			}
 			if hasStep(res.Next, shell.Controller) != c.needsQuorum {
@@ -161,7 +162,9 @@ func TestEachChoiceEndsItsHold(t *testing.T) {
 		},
 		"a follower and its future": func(s *scene) { s.followsLeader(); s.hasOnlyAFutureLog() },
 	}
-	for _, why := range []reason{metadataCut, epochsMissing, diverged, unreadableLog, shortReplica, leaderBehind} {
+	for _, why := range []outcome.Reason{
+		outcome.MetadataCut, outcome.EpochsMissing, outcome.Diverged, outcome.UnreadableLog, outcome.ShortReplica, outcome.LeaderBehind,
+	} {
 		scenes[string(why)] = holds[why].change
 	}
 
@@ -214,7 +217,7 @@ func TestAnEarlyLeaderTruncatesOthersOnlyWithConsent(t *testing.T) {
 
 func TestOnlyOneWipedVoterIsToStart(t *testing.T) {
 	s, _, _ := lostScene(t)
-	s.hasController(clusterNoQuorum, combined)
+	s.hasController(outcome.ClusterNoQuorum, combined)
 	s.expect(t.Context(), 0, "START ONLY ONE NODE WITH A NEW DISK", atX)
 
 	// Now the other silent voter has the lower id.
@@ -246,7 +249,7 @@ func TestNoOKForADiskThatTheClusterDoesNotKnow(t *testing.T) {
 			s.isFormatted()
 			s.hasLog(120)
 			s.write(s.dirs[0]+"/__cluster_metadata-0/00000000000000000000.log", nil)
-			s.hasController(clusterExists, combined)
+			s.hasController(outcome.ClusterExists, combined)
 			c.change(s)
 
 			code, out := s.run(t.Context())
@@ -280,7 +283,7 @@ func TestAnIntactVoterBringsTheQuorumBack(t *testing.T) {
 
 func TestAVoterElectsWithoutAStop(t *testing.T) {
 	s, _, _ := lostScene(t)
-	s.hasController(clusterExists, combined)
+	s.hasController(outcome.ClusterExists, combined)
 	s.hasShortReplicaInFront()
 	s.expect(t.Context(), 2, `"flags":["--elect"]`, "")
 	if steps := s.lastResult().Next; hasStep(steps, shell.Stop) {
@@ -300,7 +303,7 @@ func TestAFormattedVoterOfADynamicQuorumStartsAsAController(t *testing.T) {
 	q.update(func() { q.leader = -1 })
 	s.properties += "listeners=C://127.0.0.1:3\n"
 	s.hasDirectoryID(oldID)
-	holds[uncleanElection].change(s)
+	holds[outcome.UncleanElection].change(s)
 	s.expect(t.Context(), 2, "--override process.roles=controller --override listeners=C://127.0.0.1:3\n", "")
 }
 
@@ -314,13 +317,13 @@ func verbsOf(steps []shell.Step) string {
 
 // Once the stopped brokers are fenced, Kafka would elect the running replica, whatever the hold is for.
 func TestUncleanElectionsAreOffBeforeTheBrokersAreFenced(t *testing.T) {
-	for why, want := range map[reason]string{
-		uncleanElection: "controller run wait stop again after",
-		metadataDenied:  "controller run wait fix stop again after",
+	for why, want := range map[outcome.Reason]string{
+		outcome.UncleanElection: "controller run wait stop again after",
+		outcome.MetadataDenied:  "controller run wait fix stop again after",
 	} {
 		s, _, _ := lostScene(t)
 		s.isVoter()
-		holds[uncleanElection].change(s)
+		holds[outcome.UncleanElection].change(s)
 		holds[why].change(s)
 		_, out := s.run(t.Context())
 		steps := s.lastResult().Next
@@ -334,7 +337,7 @@ func TestANewDataDiskIsFormattedBeforeTheControllerStarts(t *testing.T) {
 	s, _, _ := lostScene(t)
 	s.isVoter()
 	s.dirs = append(s.dirs, t.TempDir())
-	holds[longerReplica].change(s)
+	holds[outcome.LongerReplica].change(s)
 	for _, want := range []string{"format controller wait run stop again", "format controller fix stop again"} {
 		_, out := s.run(t.Context())
 		if steps := s.lastResult().Next; verbsOf(steps) != want || !strings.Contains(steps[0].Command, " --ignore-formatted --cluster-id=ours ") {

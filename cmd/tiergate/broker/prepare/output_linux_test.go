@@ -18,6 +18,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/cmd/tiergate/broker/prepare/advice"
+	"tiergate/cmd/tiergate/broker/prepare/outcome"
 	"tiergate/codec"
 	"tiergate/upstream/lookup"
 )
@@ -36,8 +38,10 @@ func (s *scene) inPod() {
 	}
 }
 
+func metaFile(dir string) string { return filepath.Join(dir, "meta.properties") }
+
 func (s *scene) isFormatted() {
-	s.write(s.dirs[0]+"/meta.properties", []byte("cluster.id=ours\nnode.id=3"))
+	s.write(metaFile(s.dirs[0]), []byte("cluster.id=ours\nnode.id=3"))
 }
 
 func (s *scene) hasUsedDisk() { s.write(s.dirs[0]+"/other-0/00000000000000000000.log", nil) }
@@ -62,7 +66,7 @@ func (s *scene) isDeadButListed() {
 
 // hasController adds a quorum of three, of which only node 1 responds. clusterUnknown stands for a leader that has not
 // loaded the metadata. The responses are those of Kafka 3.9 to 4.4.
-func (s *scene) hasController(state clusterState, roles string) {
+func (s *scene) hasController(state outcome.ClusterState, roles string) {
 	controller := newSimCluster(s.tb)
 	third := 8
 	if strings.Contains(roles, "controller") {
@@ -75,18 +79,18 @@ func (s *scene) hasController(state clusterState, roles string) {
 	change := func(_ int32, _ kmsg.Request, response kmsg.Response) {
 		switch resp := response.(type) {
 		case *kmsg.ApiVersionsResponse:
-			if state == clusterNew || state == clusterExists {
+			if state == outcome.ClusterNew || state == outcome.ClusterExists {
 				resp.FinalizedFeaturesEpoch = 7
 			}
 		case *kmsg.DescribeQuorumResponse:
 			rows := make([]kmsg.DescribeQuorumResponseTopicPartition, 1)
-			if state == clusterNoQuorum {
+			if state == outcome.ClusterNoQuorum {
 				rows[0].ErrorCode = kerr.NotLeaderForPartition.Code
 			}
 			resp.Topics = []kmsg.DescribeQuorumResponseTopic{{Partitions: rows}}
 		case *kmsg.DescribeConfigsResponse:
 			for i := range resp.Resources {
-				if state != clusterExists {
+				if state != outcome.ClusterExists {
 					resp.Resources[i].ErrorCode = kerr.UnknownTopicOrPartition.Code
 				}
 			}
@@ -95,7 +99,7 @@ func (s *scene) hasController(state clusterState, roles string) {
 	controller.update(func() { controller.change = change })
 }
 
-func withoutBrokers(state clusterState, roles string) func(*scene) {
+func withoutBrokers(state outcome.ClusterState, roles string) func(*scene) {
 	return func(s *scene) {
 		s.hasController(state, roles)
 		s.isUnreachable()
@@ -175,12 +179,12 @@ var outputCases = map[string]struct {
 		s.down[2] = false
 	}},
 	"restore-no-quorum-new-disk": {code: 2, change: func(s *scene) {
-		s.hasController(clusterNoQuorum, combined)
+		s.hasController(outcome.ClusterNoQuorum, combined)
 		s.down[2] = false
 	}},
 	"restore-drops":         {change: (*scene).hasCrashedWithATail},
 	"restore-drops-of-peer": {change: func(s *scene) { s.hasTakenOver(400) }},
-	"restore-reset":         {change: func(s *scene) { s.hasGroup(position{consumerGroup, 450, -1, 0}) }},
+	"restore-reset":         {change: func(s *scene) { s.hasGroup(position{outcome.ConsumerGroup, 450, -1, 0}) }},
 	"restore-leader-first":  {code: 2, change: func(s *scene) { s.isr = []int32{2} }},
 	"pod-leader-first": {code: 2, change: func(s *scene) {
 		s.isr = []int32{2}
@@ -190,12 +194,12 @@ var outputCases = map[string]struct {
 	"restore-fallback": {change: func(s *scene) {
 		s.Elect = true
 		s.isr = []int32{2}
-		s.hasGroup(position{consumerGroup, 450, 4, 0})
+		s.hasGroup(position{outcome.ConsumerGroup, 450, 4, 0})
 	}},
 	"restore-last-broker": {code: 2, change: (*scene).hasShortLastBroker},
 
 	"pod-no-quorum-election": {code: 2, change: func(s *scene) {
-		s.hasController(clusterNoQuorum, combined)
+		s.hasController(outcome.ClusterNoQuorum, combined)
 		s.down[2] = false
 	}},
 	"pod-latched": {code: 2, change: func(s *scene) {
@@ -247,23 +251,23 @@ var outputCases = map[string]struct {
 	}},
 	"pod-intact-first": {atOnce: true, change: func(s *scene) {
 		s.hasUsedDisk()
-		withoutBrokers(clusterExists, "broker")(s)
+		withoutBrokers(outcome.ClusterExists, "broker")(s)
 	}},
 	"pod-needed-voter": {atOnce: true, change: func(s *scene) {
-		s.hasController(clusterNoQuorum, "broker,controller")
+		s.hasController(outcome.ClusterNoQuorum, "broker,controller")
 		s.isDeadButListed()
 		s.replicas = []int32{self, 1}
 		s.isr = s.replicas
 	}},
 	"pod-needed-voter-last-replica": {code: 2, change: func(s *scene) {
-		s.hasController(clusterNoQuorum, "broker,controller")
+		s.hasController(outcome.ClusterNoQuorum, "broker,controller")
 		s.isDeadButListed()
 	}},
-	"pod-cluster-new":     {atOnce: true, change: withoutBrokers(clusterNew, "broker")},
-	"pod-cluster-exists":  {code: 2, change: withoutBrokers(clusterExists, "broker")},
-	"pod-cluster-unknown": {change: withoutBrokers(clusterUnknown, "broker")},
-	"pod-no-quorum":       {code: 2, change: withoutBrokers(clusterNoQuorum, "broker")},
-	"pod-no-quorum-voter": {change: withoutBrokers(clusterNoQuorum, "broker,controller")},
+	"pod-cluster-new":     {atOnce: true, change: withoutBrokers(outcome.ClusterNew, "broker")},
+	"pod-cluster-exists":  {code: 2, change: withoutBrokers(outcome.ClusterExists, "broker")},
+	"pod-cluster-unknown": {change: withoutBrokers(outcome.ClusterUnknown, "broker")},
+	"pod-no-quorum":       {code: 2, change: withoutBrokers(outcome.ClusterNoQuorum, "broker")},
+	"pod-no-quorum-voter": {change: withoutBrokers(outcome.ClusterNoQuorum, "broker,controller")},
 }
 
 func outputScene(t *testing.T, name string) *scene {
@@ -312,7 +316,7 @@ func (s *scene) annotate(annotation string) {
 	if len(found) == 0 {
 		s.tb.Fatalf("no command sets %s:\n%s", annotation, message)
 	}
-	_, variable, value := splitFlag(found[len(found)-1][1])
+	_, variable, value := advice.SplitFlag(found[len(found)-1][1])
 	s.tb.Setenv(variable, value)
 }
 

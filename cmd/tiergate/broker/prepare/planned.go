@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"tiergate/cmd/tiergate/broker/logdir"
+	"tiergate/cmd/tiergate/broker/prepare/outcome"
+	"tiergate/cmd/tiergate/broker/prepare/render"
 	"tiergate/internal/output"
 	"tiergate/internal/program"
 	"tiergate/upstream/lookup"
@@ -69,7 +71,7 @@ func (r *run) planned(stop program.Stop, plan []move) (err error) {
 	err = r.prepareAll(ctx, wanted, func(c *candidate) error {
 		c.dir = dirs[c.Partition]
 		if r.metadata.partitions[c.Partition].isOn(self) || r.dirs.PartitionDir(c.Partition) != nil {
-			c.why = hasPartitionDir
+			c.why = outcome.HasPartitionDir
 		}
 		return nil
 	})
@@ -94,7 +96,7 @@ func (r *run) sayReady(plan []move) {
 		})
 		return
 	}
-	r.display.show(res.preparedText() + "Execute the plan now, or when its other brokers are prepared too. " +
+	r.display.show(render.Prepared(res) + "Execute the plan now, or when its other brokers are prepared too. " +
 		"Leave this running: it shows the progress, and removes unused directories.\n" + howToExecute(plan, r.bootstrap()))
 }
 
@@ -181,17 +183,17 @@ func (r *run) advance(ctx context.Context, m *metadata, open []*arrival, arrived
 	open = slices.DeleteFunc(open, func(a *arrival) bool {
 		switch now := m.partitions[a.Partition]; {
 		case now == nil || now.topicID != a.topicID:
-			state := topicDeleted
+			state := outcome.TopicDeleted
 			if a.partitionDir != nil && now.isOn(r.broker.ID) && a.partitionDir.HasTopic(a.topicID) {
-				state = wrongTopic
+				state = outcome.WrongTopic
 			} else if a.partitionDir != nil {
 				stale = append(stale, a.partitionDir)
 			}
-			r.result.doubt(a.Partition, state)
+			r.doubt(a.Partition, state)
 		case slices.Contains(now.isr, r.broker.ID):
 			arrived = append(arrived, now)
 		case a.assigned && !now.isOn(r.broker.ID):
-			r.result.doubt(a.Partition, canceled)
+			r.doubt(a.Partition, outcome.Canceled)
 		default:
 			a.assigned = now.isOn(r.broker.ID)
 			return false
@@ -241,7 +243,7 @@ func (r *run) verify(ctx context.Context, arrived []*partition) error {
 	}
 	for _, p := range slices.SortedFunc(maps.Keys(states), lookup.Partition.Compare) {
 		if states[p] != survey.Intact {
-			r.result.doubt(p, string(states[p]))
+			r.doubt(p, string(states[p]))
 		}
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"tiergate/cmd/tiergate/broker/prepare/outcome"
 	"tiergate/cmd/tiergate/broker/recovery"
 	"tiergate/internal/program"
 	"tiergate/upstream/lookup"
@@ -85,7 +86,7 @@ func (r *run) holdMissingLogs() {
 			continue
 		}
 		j := r.gatherer.newJudgment(p)
-		j.refusal = unfinished
+		j.refusal = outcome.Unfinished
 		// What is not known counts against a start.
 		j.facts.Local.Presence = recovery.NotFound
 		j.facts.Unclean = true

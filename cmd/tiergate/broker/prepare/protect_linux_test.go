@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/cmd/tiergate/shell"
 	"tiergate/upstream/lookup"
 )
 
@@ -164,7 +165,7 @@ func TestWithoutEmptyFlags(t *testing.T) {
 }
 
 func TestATerminationMessageFits(t *testing.T) {
-	long := commandIndent + strings.Repeat("x", 5000) + "\n"
+	long := shell.Indent + strings.Repeat("x", 5000) + "\n"
 	got := shorten("first\n"+long+strings.Repeat("ä line\n", 1000)+"way out\n", "way out\n")
 	if len(got) > maxTerminationMessage || strings.Contains(got, "xx") || !strings.HasSuffix(got, "ä line\n... The container's log has the rest.\nway out\n") {
 		t.Errorf("got %d bytes:\n%s", len(got), got)

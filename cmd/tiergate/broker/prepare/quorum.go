@@ -12,36 +12,12 @@ import (
 
 	"tiergate/cmd/tiergate/broker/brokerfile"
 	"tiergate/cmd/tiergate/broker/placement"
+	"tiergate/cmd/tiergate/broker/prepare/outcome"
+	"tiergate/cmd/tiergate/broker/prepare/render"
 )
 
 // ordinaryControllersTimeout is how long an intact broker waits for the controllers, whose response cannot hold it back.
 const ordinaryControllersTimeout = 750 * time.Millisecond
-
-// membership is how the node stands with the quorum of controllers.
-type membership struct {
-	// refusal is placement.Quorum.Refusal.
-	refusal error
-	// unknown means that the node may need to become a voter again, but no leader has said so.
-	unknown bool
-	// servers are the other voters, if the node's own bootstrap servers would not lead its new disk to the quorum.
-	servers []string
-	// settingsFile is the file in which the operator can set them, or "".
-	settingsFile string
-	// join is nil unless the node is a controller of a dynamic quorum, and does not vote.
-	join *join
-}
-
-// join is what it takes to make the node a voter.
-type join struct {
-	// oldID is the directory id with which the quorum lists the node, or "".
-	oldID string
-	// isAutomatic means that Kafka replaces the old voter by itself.
-	isAutomatic            bool
-	dir, listener, address string
-	// others are the addresses of the other voters. needsLogin means that they have TLS or SASL.
-	others     []string
-	needsLogin bool
-}
 
 // checkControllers asks the controllers in every run, so that a refusal shows before a disk is lost.
 func (s *site) checkControllers(ctx context.Context) {
@@ -57,7 +33,7 @@ func (s *site) checkControllers(ctx context.Context) {
 	}
 	s.checkedQuorum = q
 	if q.Refusal != nil {
-		s.display.note(refusalText(q.Refusal))
+		s.display.note(render.Refusal(q.Refusal))
 	}
 }
 
@@ -85,22 +61,22 @@ func (s *site) checkFormatIsSafe(ctx context.Context) error {
 		"If half of the voters have lost their disks, see docs/quorum.md", s.broker.MetadataDir(), s.broker.ID)
 }
 
-func (s *site) membership() membership {
+func (s *site) membership() outcome.Membership {
 	q := s.checkedQuorum
 	if q == nil {
-		return membership{}
+		return outcome.Membership{}
 	}
-	m := membership{refusal: q.Refusal, unknown: !q.Active && s.lacksDirectoryID(), join: s.joinTo(q)}
+	m := outcome.Membership{Refusal: q.Refusal, Unknown: !q.Active && s.lacksDirectoryID(), Join: s.joinTo(q)}
 	if s.disk.allNew || s.broker.MetadataDirID() == "" {
-		m.servers = s.missingServers(q)
+		m.Servers = s.missingServers(q)
 	}
 	if !s.options.inPod() && !s.broker.StartScriptFormats() {
-		m.settingsFile = s.options.File
+		m.SettingsFile = s.options.File
 	}
 	return m
 }
 
-func (s *site) joinTo(q *placement.Quorum) *join {
+func (s *site) joinTo(q *placement.Quorum) *outcome.Join {
 	b := s.broker
 	if !b.IsController() || len(q.Voters) == 0 {
 		return nil
@@ -111,10 +87,10 @@ func (s *site) joinTo(q *placement.Quorum) *join {
 		return nil
 	}
 	client, err := b.ForControllers()
-	return &join{
-		others: otherVoters(q, b.ID), needsLogin: err != nil || client.Client.TLS != nil || client.Client.SASL != nil,
-		oldID: old.DirectoryID, isAutomatic: b.WantsAutoJoin() && q.CanAutoJoin,
-		dir: b.MetadataDir(), listener: b.ControllerListener(), address: cmp.Or(b.OwnController(), old.Address, b.BoundController()),
+	return &outcome.Join{
+		Others: otherVoters(q, b.ID), NeedsLogin: err != nil || client.Client.TLS != nil || client.Client.SASL != nil,
+		OldID: old.DirectoryID, IsAutomatic: b.WantsAutoJoin() && q.CanAutoJoin,
+		Dir: b.MetadataDir(), Listener: b.ControllerListener(), Address: cmp.Or(b.OwnController(), old.Address, b.BoundController()),
 	}
 }
 

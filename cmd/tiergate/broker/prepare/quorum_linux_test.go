@@ -220,7 +220,7 @@ func TestADynamicQuorum(t *testing.T) {
 
 // The commands that make a voter name a directory five times, so they are among the longest.
 func TestALongCommandIsKeptIfEverythingFits(t *testing.T) {
-	text := "first\n" + commandIndent + strings.Repeat("x", 2*maxTerminationLine) + "\nlast\n"
+	text := "first\n" + shell.Indent + strings.Repeat("x", 2*maxTerminationLine) + "\nlast\n"
 	if got := shorten(text, ""); got != text {
 		t.Errorf("got\n%s", got)
 	}
@@ -250,7 +250,7 @@ func TestVotersChangeOnlyWhereTheDiskHasANewID(t *testing.T) {
 	s.JSON = true
 	s.run(t.Context())
 	tools := t.TempDir()
-	stand.Must(t, os.WriteFile(filepath.Join(tools, quorumTool), []byte("#!/bin/sh\necho called\n"), 0o755))
+	stand.Must(t, os.WriteFile(filepath.Join(tools, "kafka-metadata-quorum.sh"), []byte("#!/bin/sh\necho called\n"), 0o755))
 	t.Setenv("PATH", tools+":"+os.Getenv("PATH"))
 	steps := slices.DeleteFunc(s.lastResult().Next, func(s shell.Step) bool { return !strings.Contains(s.Command, "-controller ") })
 	if len(steps) != 2 {

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 
+	"tiergate/cmd/tiergate/broker/prepare/render"
 	"tiergate/internal/input/textfile"
 	"tiergate/upstream/lookup"
 )
@@ -183,9 +184,9 @@ func howToExecute(moves []move, bootstrap string) string {
 			text.WriteString("For the proposals of Cruise Control, repeat the request with dryrun=false.\n")
 		case m.plan == standardInput:
 			text.WriteString("Replace FILE with the file that tiergate read from standard input:\n")
-			text.WriteString(command(append(words, "--reassignment-json-file", "FILE")...))
+			text.WriteString(render.Command(append(words, "--reassignment-json-file", "FILE")...))
 		default:
-			text.WriteString(command(append(words, "--reassignment-json-file", m.plan)...))
+			text.WriteString(render.Command(append(words, "--reassignment-json-file", m.plan)...))
 		}
 	}
 	return text.String()

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"tiergate/cmd/tiergate/broker/prepare/outcome"
 	"tiergate/cmd/tiergate/broker/recovery"
 	"tiergate/codec"
 	"tiergate/internal/output"
@@ -67,14 +68,13 @@ func (r *run) carryOut(ctx context.Context, all judgments) error {
 // findGroupsAhead waits for coordinators that have just moved, as those of a lost broker have. A run that holds the broker
 // back does not wait, since another run will follow.
 func (r *run) findGroupsAhead(ctx context.Context) {
-	res := r.result
 	deadline := time.Now().Add(r.options.Wait)
 	if r.options.Protect {
 		deadline = r.began.Add(r.options.Wait)
 	}
 	for {
-		res.Groups, res.groupsErr = r.gatherer.groupsAhead(ctx, r.judgments)
-		if !isLoading(res.groupsErr) || r.postponed || !time.Now().Before(deadline) {
+		r.groups, r.result.GroupsErr = r.gatherer.groupsAhead(ctx, r.judgments)
+		if !isLoading(r.result.GroupsErr) || r.postponed || !time.Now().Before(deadline) {
 			return
 		}
 		r.display.progress("groups", 0, 1,
@@ -93,7 +93,7 @@ func (r *run) judgePatiently(ctx context.Context, isOpen func(*partition) bool) 
 		if j.Problem == recovery.SilentReplica && time.Now().Before(silentUntil) {
 			return true
 		}
-		othersMayHelp := len(j.facts.Stopped()) > 0 || j.refusal == metadataOffline && r.metadataMayReturn()
+		othersMayHelp := len(j.facts.Stopped()) > 0 || j.refusal == outcome.MetadataOffline && r.metadataMayReturn()
 		return j.Hold && othersMayHelp && r.waitsFor(r.options.Wait)
 	}
 	var last []*judgment
@@ -125,8 +125,8 @@ func (r *run) judgePatiently(ctx context.Context, isOpen func(*partition) bool) 
 
 // electLongest carries out --elect, once for each partition, and reports whether any has got a leader.
 func (r *run) electLongest(ctx context.Context, all judgments) (bool, error) {
-	open := all.holding(longerReplica).where(func(j *judgment) bool {
-		return !slices.Contains(r.result.Elected, nameOf(j.Partition))
+	open := all.holding(outcome.LongerReplica).where(func(j *judgment) bool {
+		return !slices.Contains(r.result.Elected, outcome.NameOf(j.Partition))
 	})
 	if !r.options.Elect || r.options.DryRun || len(open) == 0 || r.lacksLeader(r.quorum) {
 		return false, nil

@@ -4,68 +4,34 @@
 package prepare
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
+	"tiergate/cmd/tiergate/broker/prepare/advice"
+	"tiergate/cmd/tiergate/broker/prepare/outcome"
 	"tiergate/cmd/tiergate/broker/recovery"
 )
 
-// judged is the JSON form of a judgment. A nil offset is unknown.
-type judged struct {
-	name
-	Local      recovery.State  `json:"local"`
-	LocalEnd   *int64          `json:"local_end"`
-	RemoteEnd  *int64          `json:"remote_end"`
-	Action     recovery.Action `json:"action"`
-	Hold       bool            `json:"hold"`
-	Reason     reason          `json:"reason,omitempty"`
-	MayLead    bool            `json:"may_lead"`
-	StartOrder int             `json:"start_order"`
-	KeptIn     string          `json:"kept_in,omitempty"`
-}
-
-type restored struct {
-	name
-	// Start is the first offset that comes back, and End the one after the last.
-	Start  int64      `json:"start"`
-	End    int64      `json:"end"`
-	Newest *time.Time `json:"newest_record"`
-	// IgnoredLogStart is the log start of the old local log, if records below it come back.
-	IgnoredLogStart int64 `json:"ignored_log_start,omitempty"`
-	// MayLead means that Kafka may elect this broker as soon as it starts.
-	MayLead     bool    `json:"may_lead"`
-	Others      []int32 `json:"other_replicas"`
-	MayHaveMore []int32 `json:"may_have_more"`
-	HaveMore    []int32 `json:"have_more"`
-}
-
-// lost is a partition without a leader that needs a restore, or may need one, and did not get it.
-type lost struct {
-	name
-	Reason  reason `json:"reason"`
-	Detail  string `json:"detail,omitempty"`
-	MayLead bool   `json:"may_lead"`
-}
-
 // sumJudgments puts the judgments into the result.
-func (res *result) sumJudgments(all judgments) {
+func sumJudgments(res *outcome.Outcome, all judgments) {
 	slices.SortFunc(all, func(a, b *judgment) int { return a.Compare(b.Partition) })
 	for _, j := range all {
 		if j.isAbandoned() {
 			j.abandon()
 		}
-		res.Recovery = append(res.Recovery, judgedOf(j))
+		res.Judgments = append(res.Judgments, judgmentOf(j))
 		res.HeldBack = res.HeldBack || j.Hold
 		res.StartOrder = recovery.BrokerOrder(res.StartOrder, j.StartOrder)
 		switch {
 		case j.Action == recovery.Restore:
 			res.Restored = append(res.Restored, restoredOf(j))
 		case j.isLost():
-			res.Lost = append(res.Lost, lost{nameOf(j.Partition), j.reason(), j.detail(), j.facts.MayLead()})
+			res.Lost = append(res.Lost, outcome.Lost{Name: outcome.NameOf(j.Partition), Reason: j.reason(), Detail: j.detail(), MayLead: j.facts.MayLead()})
 		}
 	}
 	res.BeyondRemote = all.beyondRemote()
-	res.GroupsComplete = slices.ContainsFunc(all, (*judgment).concernsGroups) && res.groupsErr == nil
+	res.GroupsComplete = slices.ContainsFunc(all, (*judgment).concernsGroups) && res.GroupsErr == nil
 }
 
 // beyondRemote counts what only the disk has of the tiered partitions without a leader. It returns nil if that is unknown.
@@ -81,14 +47,16 @@ func (all judgments) beyondRemote() *int64 {
 	return &sum
 }
 
-func (j *judgment) isTieredAndLeaderless() bool { return j.leader < 0 && j.refusal != notTiered }
+func (j *judgment) isTieredAndLeaderless() bool {
+	return j.leader < 0 && j.refusal != outcome.NotTiered
+}
 
 // abandon changes a judgment whose action the run did not get to.
 func (j *judgment) abandon() {
 	j.Hold = j.Hold || j.facts.MayLead() && !j.facts.AcceptLoss
 	j.Action = recovery.None
 	j.Problem = recovery.NoRemoteLog
-	j.refusal = unfinished
+	j.refusal = outcome.Unfinished
 	j.failed = true
 }
 
@@ -97,10 +65,15 @@ func (j *judgment) isLost() bool {
 	return slices.Contains(ownProblems, j.Problem) || j.State == recovery.Absent && j.Problem != recovery.NoProblem
 }
 
-func judgedOf(j *judgment) judged {
-	row := judged{
-		name: nameOf(j.Partition), Local: j.State, Action: j.Action, Hold: j.Hold, Reason: j.reason(),
+func judgmentOf(j *judgment) *outcome.Judgment {
+	row := &outcome.Judgment{
+		Name: outcome.NameOf(j.Partition), State: j.State, Action: j.Action, Hold: j.Hold, Reason: j.reason(),
 		MayLead: j.facts.MayLead(), StartOrder: j.StartOrder,
+		Grounds: outcome.Grounds{
+			Facts: j.facts, Problem: j.Problem, Nodes: j.Nodes, Detail: j.detail(), Leader: j.leader, ISR: j.isr,
+			LeaderHasWritten: j.leaderSays.hasWritten, AllowsUnclean: j.allowsUnclean, IsTieredAndLeaderless: j.isTieredAndLeaderless(),
+			Failed: j.failed, IsLeftToKafka: j.isLeftToKafka(), OldDirs: j.keptIn,
+		},
 	}
 	if n := len(j.keptIn); n > 0 {
 		row.KeptIn = j.keptIn[n-1]
@@ -114,9 +87,9 @@ func judgedOf(j *judgment) judged {
 	return row
 }
 
-func restoredOf(j *judgment) restored {
-	row := restored{
-		name: nameOf(j.Partition), Start: j.facts.RestoredStart(), End: j.remote.End, MayLead: j.facts.MayLead(),
+func restoredOf(j *judgment) outcome.Restored {
+	row := outcome.Restored{
+		Name: outcome.NameOf(j.Partition), Start: j.facts.RestoredStart(), End: j.remote.End, MayLead: j.facts.MayLead(),
 		Others: []int32{}, MayHaveMore: []int32{}, HaveMore: []int32{},
 	}
 	if logStart := j.facts.LocalLogStart(); logStart > row.Start {
@@ -135,4 +108,64 @@ func restoredOf(j *judgment) restored {
 		}
 	}
 	return row
+}
+
+// reason names the problem of a judgment, or returns "".
+func (j *judgment) reason() outcome.Reason {
+	switch j.Problem {
+	case recovery.NoProblem:
+		return ""
+	case recovery.NoRemoteLog:
+		return j.refusal
+	case recovery.NeedsRestore:
+		return j.unrequested
+	case recovery.NeedsChoice:
+		return choiceReason(j.State)
+	case recovery.LongerReplica:
+		return outcome.LongerReplica
+	case recovery.BadReplica:
+		return outcome.ShortReplica
+	case recovery.ForkedReplica:
+		return outcome.DivergedReplica
+	case recovery.SilentReplica:
+		return outcome.UnknownReplica
+	case recovery.UncleanElection:
+		return outcome.UncleanElection
+	case recovery.LeaderBehind:
+		return outcome.LeaderBehind
+	case recovery.UncheckedReplica:
+		return outcome.UncheckedReplica
+	case recovery.StoppedLeader:
+		return outcome.LeaderStopped
+	}
+	return outcome.Unfinished
+}
+
+func choiceReason(state recovery.State) outcome.Reason {
+	if state == recovery.Unreadable {
+		return outcome.UnreadableLog
+	}
+	if state == recovery.EpochsMissing {
+		return outcome.EpochsMissing
+	}
+	return outcome.Diverged
+}
+
+// detail returns the error or the offsets behind the problem of a judgment, or "".
+func (j *judgment) detail() string {
+	switch {
+	case j.Problem == recovery.NoRemoteLog && j.remote.err != nil:
+		return j.remote.err.Error()
+	case j.Problem == recovery.LeaderBehind:
+		return fmt.Sprintf("%s ends at offset %d here, and node %d has that history up to %d",
+			j.Partition, j.facts.Local.End, j.leader, j.leaderSays.leader.End)
+	case j.Problem == recovery.LongerReplica:
+		longest := slices.IndexFunc(j.facts.Others, func(other recovery.Replica) bool { return other.Node == j.Nodes[0] })
+		return fmt.Sprintf("The last offset of %s on node %d is %d", j.Partition, j.Nodes[0], j.facts.Others[longest].End-1)
+	case j.Problem == recovery.ForkedReplica:
+		return fmt.Sprintf("%s has another history on %s", j.Partition, advice.NodeNames(j.Nodes))
+	case j.Problem != recovery.NoProblem && j.loadErr != nil:
+		return j.loadErr.Error()
+	}
+	return ""
 }

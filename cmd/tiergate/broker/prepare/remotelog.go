@@ -6,12 +6,16 @@ package prepare
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/cache/tiered"
 	"tiergate/cmd/tiergate/broker/placement"
+	"tiergate/cmd/tiergate/broker/prepare/outcome"
 	"tiergate/cmd/tiergate/broker/recovery"
 	"tiergate/codec"
 	"tiergate/internal/output"
@@ -144,4 +148,47 @@ func (m *metadataReader) showProgress(read, total int) {
 	m.display.slowProgress("reading", read, total, func() string {
 		return fmt.Sprintf("%s of %s records of %s are read.", output.Grouped(read), output.Grouped(total), codec.RemoteLogMetadata)
 	})
+}
+
+// refusalOf returns the reason for an error of reading a remote log, or "" for nil.
+func refusalOf(err error) outcome.Reason {
+	switch {
+	case err == nil:
+		return ""
+	case errors.Is(err, tiered.ErrNoSegment):
+		return outcome.NoSegment
+	case errors.Is(err, tiered.ErrGap):
+		return outcome.Gap
+	case errors.Is(err, tiered.ErrAmbiguous):
+		return outcome.Ambiguous
+	case errors.Is(err, tiered.ErrFull):
+		return outcome.TooManySegments
+	case errors.Is(err, errUnreadable):
+		return outcome.Unreadable
+	case errors.Is(err, errHeadLost):
+		return outcome.MetadataCut
+	case errors.Is(err, errNoMetadataTopic):
+		return outcome.MetadataMissing
+	case errors.Is(err, kerr.OffsetNotAvailable):
+		return outcome.MetadataStalled
+	case errors.Is(err, kerr.TopicAuthorizationFailed):
+		return outcome.MetadataDenied
+	}
+	return outcome.MetadataOffline
+}
+
+func knowledgeOf(refusal outcome.Reason) recovery.Knowledge {
+	lasting := []outcome.Reason{
+		outcome.OtherManager, outcome.Gap, outcome.Ambiguous, outcome.Unreadable, outcome.MetadataCut, outcome.MetadataMissing,
+		outcome.TooManySegments,
+	}
+	switch {
+	case refusal == "":
+		return recovery.Known
+	case refusal == outcome.NotTiered || refusal == outcome.NoSegment:
+		return recovery.NoSegments
+	case slices.Contains(lasting, refusal):
+		return recovery.Unusable
+	}
+	return recovery.Unavailable
 }

@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/cmd/tiergate/broker/prepare/outcome"
+	"tiergate/cmd/tiergate/broker/prepare/render"
 	"tiergate/cmd/tiergate/shell"
 	"tiergate/loadtest/rig/tierlog"
 )
@@ -70,19 +72,19 @@ func TestNoResetSkipsARecord(t *testing.T) {
 		hasBranch  bool
 		want, text string
 	}{
-		"beyond the end":           {at: position{consumerGroup, 450, 4, 0}, want: "--to-offset 400", text: "new records. Stop"},
-		"at the end":               {at: position{consumerGroup, 400, 4, 0}},
-		"without an offset":        {at: position{consumerGroup, -1, -1, 0}},
-		"another history":          {at: position{consumerGroup, 450, 1, 0}, want: "--to-offset 200", text: "histories part"},
-		"the same below the end":   {at: position{consumerGroup, 300, 1, 0}, want: "--to-offset 200"},
-		"a streams group":          {at: position{streamsGroup, 450, 1, 0}, want: "--to-offset 200"},
-		"no epoch":                 {at: position{consumerGroup, 450, -1, 0}, want: "--to-earliest", text: "WHOLE PARTITION"},
-		"an epoch without uploads": {at: position{consumerGroup, 450, 6, 0}, want: "--to-earliest"},
-		"no epoch below the end":   {at: position{consumerGroup, 300, -1, 0}},
-		"no epoch on a branch":     {at: position{consumerGroup, 300, -1, 0}, hasBranch: true, want: "--to-earliest", text: "lost another history"},
-		"a share group":            {at: position{shareGroup, 450, 0, 0}, want: "--to-earliest", text: "WHOLE PARTITION"},
-		"a share group at the end": {at: position{shareGroup, 400, 0, 0}},
-		"unacknowledged records":   {at: position{shareGroup, 390, 0, 20}, want: "--to-earliest"},
+		"beyond the end":           {at: position{outcome.ConsumerGroup, 450, 4, 0}, want: "--to-offset 400", text: "new records. Stop"},
+		"at the end":               {at: position{outcome.ConsumerGroup, 400, 4, 0}},
+		"without an offset":        {at: position{outcome.ConsumerGroup, -1, -1, 0}},
+		"another history":          {at: position{outcome.ConsumerGroup, 450, 1, 0}, want: "--to-offset 200", text: "histories part"},
+		"the same below the end":   {at: position{outcome.ConsumerGroup, 300, 1, 0}, want: "--to-offset 200"},
+		"a streams group":          {at: position{outcome.StreamsGroup, 450, 1, 0}, want: "--to-offset 200"},
+		"no epoch":                 {at: position{outcome.ConsumerGroup, 450, -1, 0}, want: "--to-earliest", text: "WHOLE PARTITION"},
+		"an epoch without uploads": {at: position{outcome.ConsumerGroup, 450, 6, 0}, want: "--to-earliest"},
+		"no epoch below the end":   {at: position{outcome.ConsumerGroup, 300, -1, 0}},
+		"no epoch on a branch":     {at: position{outcome.ConsumerGroup, 300, -1, 0}, hasBranch: true, want: "--to-earliest", text: "lost another history"},
+		"a share group":            {at: position{outcome.ShareGroup, 450, 0, 0}, want: "--to-earliest", text: "WHOLE PARTITION"},
+		"a share group at the end": {at: position{outcome.ShareGroup, 400, 0, 0}},
+		"unacknowledged records":   {at: position{outcome.ShareGroup, 390, 0, 20}, want: "--to-earliest"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, _, records := lostScene(t)
@@ -116,7 +118,7 @@ func (s *scene) refusesEarlierUploads(err *kerr.Error) {
 
 func TestNoResetWithoutTheEarlierUploads(t *testing.T) {
 	s, _, _ := lostScene(t)
-	s.hasGroup(position{consumerGroup, 300, -1, 0})
+	s.hasGroup(position{outcome.ConsumerGroup, 300, -1, 0})
 	s.refusesEarlierUploads(kerr.TopicAuthorizationFailed)
 
 	s.expect(t.Context(), 0, `"groups_complete":false`, atX)
@@ -130,7 +132,7 @@ func TestNoResetBeforeTheLeadersTurn(t *testing.T) {
 	s, _, _ := lostScene(t)
 	s.isr = []int32{2}
 	s.isNeededElsewhere()
-	s.hasGroup(position{consumerGroup, 450, 4, 0})
+	s.hasGroup(position{outcome.ConsumerGroup, 450, 4, 0})
 
 	s.expect(t.Context(), 0, `"committed":450,"end":400,"reset_to":null,"fallback_reset_to":400,`, atX)
 	namesGroup := func(s shell.Step) bool {
@@ -174,7 +176,7 @@ func TestTheTextLimitsOnlyFallbackResets(t *testing.T) {
 		s, _, _ := lostScene(t)
 		s.isr = []int32{lastLeader}
 		s.isNeededElsewhere()
-		s.hasGroups(groups, position{consumerGroup, 450, 4, 0})
+		s.hasGroups(groups, position{outcome.ConsumerGroup, 450, 4, 0})
 		s.JSON = false
 		_, out := s.run(t.Context())
 		rest := regexp.MustCompile(`and \d+ more resets?`).FindString(out)
@@ -187,9 +189,9 @@ func TestTheTextLimitsOnlyFallbackResets(t *testing.T) {
 			t.Errorf("the JSON has %d of %d resets", got, groups)
 		}
 	}
-	f(2, maxRows, maxRows, "")
-	f(2, maxRows+50, maxRows, "and 50 more resets")
-	f(self, maxRows+50, maxRows+50, "")
+	f(2, render.MaxRows, render.MaxRows, "")
+	f(2, render.MaxRows+50, render.MaxRows, "and 50 more resets")
+	f(self, render.MaxRows+50, render.MaxRows+50, "")
 }
 
 // The restored log has the offsets 50 to 399, and ends in epoch 4.
@@ -200,14 +202,14 @@ func TestWhatAResetRepeats(t *testing.T) {
 		hasBranch bool
 		want      string
 	}{
-		"a known epoch":               {at: position{consumerGroup, 450, 4, 0}, want: `0,"shorter_reset_to":null`},
-		"a known fork":                {at: position{consumerGroup, 450, 1, 0}, want: `0,"shorter_reset_to":null`},
-		"no epoch":                    {at: position{consumerGroup, 450, -1, 0}, want: shorter},
-		"a later epoch":               {at: position{consumerGroup, 450, 6, 0}, want: shorter},
-		"a later epoch below the end": {at: position{consumerGroup, 300, 6, 0}, want: `250,"shorter_reset_to":null`},
-		"a lost epoch":                {at: position{consumerGroup, 450, 2, 0}, want: all},
-		"uploads of another history":  {at: position{consumerGroup, 450, -1, 0}, hasBranch: true, want: all},
-		"a share group":               {at: position{shareGroup, 450, 0, 0}, want: all},
+		"a known epoch":               {at: position{outcome.ConsumerGroup, 450, 4, 0}, want: `0,"shorter_reset_to":null`},
+		"a known fork":                {at: position{outcome.ConsumerGroup, 450, 1, 0}, want: `0,"shorter_reset_to":null`},
+		"no epoch":                    {at: position{outcome.ConsumerGroup, 450, -1, 0}, want: shorter},
+		"a later epoch":               {at: position{outcome.ConsumerGroup, 450, 6, 0}, want: shorter},
+		"a later epoch below the end": {at: position{outcome.ConsumerGroup, 300, 6, 0}, want: `250,"shorter_reset_to":null`},
+		"a lost epoch":                {at: position{outcome.ConsumerGroup, 450, 2, 0}, want: all},
+		"uploads of another history":  {at: position{outcome.ConsumerGroup, 450, -1, 0}, hasBranch: true, want: all},
+		"a share group":               {at: position{outcome.ShareGroup, 450, 0, 0}, want: all},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, _, records := lostScene(t)
@@ -224,14 +226,14 @@ func TestWhatAResetRepeats(t *testing.T) {
 func TestAShorterResetCausesNoHold(t *testing.T) {
 	s, _, _ := lostScene(t)
 	s.Timeout = 3 * time.Second
-	s.hasGroup(position{consumerGroup, 450, -1, 0})
+	s.hasGroup(position{outcome.ConsumerGroup, 450, -1, 0})
 	s.refusesEarlierUploads(kerr.NotLeaderForPartition) // The reader repeats this request for seconds.
 	s.expect(t.Context(), 0, `"shorter_reset_to":null}],"groups_complete":true`, atX)
 }
 
 func TestNoShorterResetWithoutTheEarlierUploads(t *testing.T) {
 	s, _, _ := lostScene(t)
-	s.hasGroup(position{consumerGroup, 450, -1, 0})
+	s.hasGroup(position{outcome.ConsumerGroup, 450, -1, 0})
 	s.refusesEarlierUploads(kerr.TopicAuthorizationFailed)
 	s.expect(t.Context(), 0, `"reset_to":50,"fallback_reset_to":null,"max_repeated":350,"shorter_reset_to":null}],"groups_complete":true`, atX)
 }
@@ -248,7 +250,7 @@ func TestAnAcceptedLossReplacesTheResets(t *testing.T) {
 		s, _, _ := lostScene(t)
 		change(s)
 		s.AcceptLoss = []string{"orders:0"}
-		s.hasGroup(position{consumerGroup, 450, 4, 0})
+		s.hasGroup(position{outcome.ConsumerGroup, 450, 4, 0})
 		s.run(t.Context())
 		got := s.resets()
 		if len(got) != 1 || !strings.Contains(got[0].Command, "--to-earliest") || !strings.Contains(got[0].Text, "RUN NO OTHER RESET") {
@@ -259,9 +261,9 @@ func TestAnAcceptedLossReplacesTheResets(t *testing.T) {
 
 func TestCommandsThatChangeATopicCompareItsID(t *testing.T) {
 	for name, change := range map[string]func(*scene){
-		"a reset":     func(s *scene) { s.hasGroup(position{consumerGroup, 450, 4, 0}) },
-		"an election": holds[longerReplica].change,
-		"a setting":   holds[uncleanElection].change,
+		"a reset":     func(s *scene) { s.hasGroup(position{outcome.ConsumerGroup, 450, 4, 0}) },
+		"an election": holds[outcome.LongerReplica].change,
+		"a setting":   holds[outcome.UncleanElection].change,
 	} {
 		s, _, _ := lostScene(t)
 		change(s)

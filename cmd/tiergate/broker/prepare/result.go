@@ -5,176 +5,67 @@ package prepare
 
 import (
 	"cmp"
+	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"tiergate/cmd/tiergate/broker/placement"
 	"tiergate/cmd/tiergate/broker/policy"
+	"tiergate/cmd/tiergate/broker/prepare/advice"
+	"tiergate/cmd/tiergate/broker/prepare/outcome"
+	"tiergate/cmd/tiergate/broker/prepare/render"
 	"tiergate/cmd/tiergate/broker/recovery"
 	"tiergate/cmd/tiergate/shell"
 	"tiergate/internal/program"
 	"tiergate/upstream/lookup"
 )
 
-// How a run ends.
-const (
-	endComplete   = "complete"
-	endWouldLose  = "would_lose"
-	endInDoubt    = "in_doubt"
-	endIncomplete = "incomplete"
-	endTimeout    = "timeout"
-	endStopped    = "stopped"
-	endFailed     = "failed"
-)
-
 var exitCodes = map[string]int{
-	endComplete:   program.ExitOK,
-	endFailed:     program.ExitFault,
-	endStopped:    program.ExitCutShort,
-	endWouldLose:  program.ExitIncomplete,
-	endInDoubt:    program.ExitIncomplete,
-	endIncomplete: program.ExitIncomplete,
-	endTimeout:    program.ExitIncomplete,
+	outcome.EndComplete:   program.ExitOK,
+	outcome.EndFailed:     program.ExitFault,
+	outcome.EndStopped:    program.ExitCutShort,
+	outcome.EndWouldLose:  program.ExitIncomplete,
+	outcome.EndInDoubt:    program.ExitIncomplete,
+	outcome.EndIncomplete: program.ExitIncomplete,
+	outcome.EndTimeout:    program.ExitIncomplete,
 }
 
-// result is the last line of --json. A nil number is unknown.
-type result struct {
-	Event  string `json:"event"`
-	End    string `json:"end"`
-	DryRun bool   `json:"dry_run"`
-	Node   int32  `json:"node"`
-	// Replicas are all of the broker or, with a plan, the new ones.
-	Replicas    int        `json:"replicas"`
-	Seconds     float64    `json:"seconds"`
-	SavedBytes  int64      `json:"estimated_saved_bytes"`
-	CopiedBytes *int64     `json:"estimated_copied_bytes"`
-	Prepared    []prepared `json:"prepared"`
-	NotPrepared []left     `json:"not_prepared"`
-
-	// HeldBack means that a start would lose records. Excused means that only a flag makes the exit code 0.
-	HeldBack bool         `json:"held_back"`
-	Excused  bool         `json:"excused"`
-	Next     []shell.Step `json:"next"`
-	// Optional are the steps that need a person's decision, so a script that takes all of Next must not meet them.
-	Optional []shell.Step `json:"optional_steps"`
-	// steps are those of both lists, in the order of the text.
-	steps []shell.Step
-	// Release ends a hold in every state, whatever that loses. It is nil without a hold.
-	Release *shell.Step  `json:"release"`
-	Disk    string       `json:"disk,omitempty"`
-	Cluster clusterState `json:"cluster,omitempty"`
-	// Latched means that Kafka cannot start on the disk. Undo removes the latches, and is nil without one.
-	Latched bool        `json:"latched"`
-	Undo    *shell.Step `json:"undo"`
-	// latchDirs and latchFiles are their paths.
-	latchDirs, latchFiles []string
-	// risksCleanShutdown means that a refused start would delete the proof of a clean shutdown.
-	risksCleanShutdown bool
-	// latchErr says why a latch could not be made, and unlatched that the run has removed them, or would have.
-	latchErr  error
-	unlatched bool
-	// postponed means that the logs of Restored are not written yet.
-	postponed bool
-	// isStranger means that the cluster knows none of the topics on the disk.
-	isStranger bool
-	// finished means that no error or signal has cut the run short.
-	finished bool
-
-	// Dropped is nil unless a restore lets the broker start. It is empty only if all logs were compared.
-	Dropped []dropped `json:"dropped"`
-	// NotCompared is nil unless the run has judged all logs, and lets the broker start.
-	NotCompared []uncompared `json:"not_compared"`
-
-	// These are of partitions without a leader.
-	StartOrder     int          `json:"start_order"`
-	BeyondRemote   *int64       `json:"records_beyond_remote"`
-	Recovery       []judged     `json:"recovery"`
-	Restored       []restored   `json:"restored"`
-	Elected        []name       `json:"elected"`
-	Lost           []lost       `json:"not_restored"`
-	Groups         []groupAhead `json:"groups_ahead"`
-	GroupsComplete bool         `json:"groups_complete"`
-	groupsErr      error
-
-	// These are of a plan.
-	InSync     *int    `json:"in_sync"`
-	RemoteRead bool    `json:"remote_read"`
-	Doubts     []doubt `json:"in_doubt"`
-	Removed    []name  `json:"removed"`
-}
-
-func newResult(node int32) *result {
+func newResult(node int32) *outcome.Outcome {
 	// In JSON, an empty list is [] and not null.
-	return &result{
-		Event: "result", Node: node, Elected: []name{},
-		Recovery: []judged{}, Restored: []restored{}, Lost: []lost{}, Groups: []groupAhead{}, Doubts: []doubt{}, Removed: []name{},
-	}
+	return &outcome.Outcome{Result: outcome.Result{
+		Event: "result", Node: node, Elected: []outcome.Name{}, Judgments: outcome.Judgments{}, Restored: []outcome.Restored{},
+		Lost: []outcome.Lost{}, Groups: []outcome.GroupAhead{}, Doubts: []outcome.Doubt{}, Removed: []outcome.Name{},
+	}}
 }
 
-type name struct {
-	Topic     string `json:"topic"`
-	Partition int32  `json:"partition"`
-}
-
-func nameOf(p lookup.Partition) name { return name{p.Topic, p.Index} }
-
-func (n name) id() lookup.Partition { return lookup.Partition{Topic: n.Topic, Index: n.Partition} }
-
-// hasPrepared reports whether this run has written a directory with which the replica skips.
-func (res *result) hasPrepared(p lookup.Partition) bool {
-	_, found := slices.BinarySearchFunc(res.Prepared, p, func(row prepared, p lookup.Partition) int { return row.id().Compare(p) })
-	return found
-}
-
-type prepared struct {
-	name
-	Start    int64  `json:"start"`
-	LogDir   string `json:"log_dir"`
-	Replaced bool   `json:"replaced"`
-}
-
-type left struct {
-	name
-	Reason policy.Reason `json:"reason"`
-}
-
-// doubt is a replica of a plan that is not in sync and verified. State is a survey.State, or one of the constants.
-type doubt struct {
-	name
-	State string `json:"state"`
-}
-
-const (
-	canceled     = "canceled"
-	topicDeleted = "topic_deleted"
-	wrongTopic   = "topic_recreated"
-)
-
-func (res *result) doubt(p lookup.Partition, state string) {
-	res.Doubts = append(res.Doubts, doubt{nameOf(p), state})
+func (r *run) doubt(p lookup.Partition, state string) {
+	r.result.Doubts = append(r.result.Doubts, outcome.Doubt{Name: outcome.NameOf(p), State: state})
 }
 
 // sum puts the candidates into the result, and returns them as a plan.
 func (r *run) sum() []policy.Planned {
 	slices.SortFunc(r.candidates, func(a, b *candidate) int { return a.Compare(b.Partition) })
 	res := r.result
-	res.Prepared = []prepared{}
-	res.NotPrepared = []left{}
+	res.Prepared = []outcome.Prepared{}
+	res.NotPrepared = []outcome.Left{}
 	res.SavedBytes = 0
 	res.CopiedBytes = new(int64)
 	plan := make([]policy.Planned, len(r.candidates))
 	for i, c := range r.candidates {
 		if c.why == "" && (c.dir == nil || c.partitionDir == nil && !r.options.DryRun) {
-			c.why = notWritten
+			c.why = outcome.NotWritten
 		}
 		plan[i] = policy.Planned{Event: "plan", Topic: c.Topic, Partition: c.Index, Skips: c.why == "", Reason: c.why}
 		if c.why == "" {
 			plan[i].Amounts = policy.AmountsOf(c.ToGo()-c.Saved(), c.Saved(), c.OwnBytes)
-			res.Prepared = append(res.Prepared, prepared{nameOf(c.Partition), c.log.End, c.dir.Path, c.old != nil})
+			res.Prepared = append(res.Prepared, outcome.Prepared{Name: outcome.NameOf(c.Partition), Start: c.log.End, LogDir: c.dir.Path, Replaced: c.old != nil})
 			res.SavedBytes += c.Saved()
 		} else {
 			plan[i].Amounts = policy.AmountsOf(c.ToGo(), 0, 0)
-			res.NotPrepared = append(res.NotPrepared, left{nameOf(c.Partition), c.why})
+			res.NotPrepared = append(res.NotPrepared, outcome.Left{Name: outcome.NameOf(c.Partition), Reason: c.why})
 		}
 		res.CopiedBytes = policy.Plus(res.CopiedBytes, *cmp.Or(plan[i].Copied, new(int64(placement.Unknown))))
 	}
@@ -184,12 +75,16 @@ func (r *run) sum() []policy.Planned {
 // finish completes the result, and prints it. end says how the work has ended.
 func (r *run) finish(end string) {
 	res := r.result
-	plan := r.sum()
-	res.sumJudgments(r.judgments)
+	res.Plan = r.sum()
+	sumJudgments(res, r.judgments)
+	for _, g := range r.groups {
+		res.Groups = append(res.Groups, g.withHistory())
+	}
+	res.Judged = r.judged
 	if !r.options.Restore || !r.judged {
 		res.BeyondRemote = nil // Not every log was compared.
 	}
-	res.postponed = r.postponed
+	res.Postponed = r.postponed
 	r.sumLatch()
 	res.NotCompared = r.allUncompared()
 	res.Dropped = r.allDropped()
@@ -201,30 +96,30 @@ func (r *run) finish(end string) {
 	}
 	res.DryRun = r.options.DryRun
 	res.Seconds = time.Since(r.began).Round(100 * time.Millisecond).Seconds()
-	res.finished = end == endComplete
-	res.End = r.outcome(end)
+	res.Finished = end == outcome.EndComplete
+	res.End = r.reportedEnd(end)
 	res.Excused = r.overridingFlag(exitCodes[res.End], nil) != ""
+	r.sumSite()
 
-	report := r.report()
-	res.setSteps(report.withQuorumSteps(report.nextSteps()))
-	res.Release = report.releaseStep()
-	res.Undo = report.undoStep()
-	r.summary = report.text(plan)
-	r.wayOut = report.wayOutText()
+	steps := advice.For(res)
+	setSteps(res, steps)
+	res.Release = advice.Release(res)
+	res.Undo = advice.Undo(res)
+	r.summary = render.Text(res, steps, r.display.size())
+	r.wayOut = wayOutText(res, steps)
 	if !r.options.JSON {
 		r.display.show(r.summary)
 		return
 	}
 	if res.DryRun {
-		for _, p := range plan {
+		for _, p := range res.Plan {
 			r.display.printJSON(p)
 		}
 	}
-	r.display.printJSON(res)
+	r.display.printJSON(res.Result)
 }
 
-func (res *result) setSteps(steps []shell.Step) {
-	res.steps = steps
+func setSteps(res *outcome.Outcome, steps []shell.Step) {
 	res.Next = []shell.Step{}
 	res.Optional = []shell.Step{}
 	for _, s := range steps {
@@ -236,8 +131,8 @@ func (res *result) setSteps(steps []shell.Step) {
 	}
 }
 
-// outcome returns the end that the result reports.
-func (r *run) outcome(end string) string {
+// reportedEnd returns the end that the result reports.
+func (r *run) reportedEnd(end string) string {
 	res := r.result
 	var missing, unverified bool
 	for _, j := range r.judgments.where((*judgment).isLost) {
@@ -246,16 +141,138 @@ func (r *run) outcome(end string) string {
 	}
 	switch {
 	case res.HeldBack && r.options.Protect:
-		return endWouldLose
-	case end != endComplete:
+		return outcome.EndWouldLose
+	case end != outcome.EndComplete:
 		return end
 	// A missing log that Kafka cannot elect is worth the attention of a person, but it is no reason to delay a start.
 	case res.HeldBack, missing && !r.options.Protect:
-		return endWouldLose
-	case unverified, len(res.Doubts) > 0, res.isStranger:
-		return endInDoubt
+		return outcome.EndWouldLose
+	case unverified, len(res.Doubts) > 0, res.IsStranger:
+		return outcome.EndInDoubt
 	case res.DryRun && res.CopiedBytes == nil:
-		return endIncomplete
+		return outcome.EndIncomplete
 	}
-	return endComplete
+	return outcome.EndComplete
+}
+
+// placeholderLogin stands for a file of TLS and SASL settings that the operator must supply.
+const placeholderLogin = "client.properties"
+
+// sumSite puts what the steps need to know of the flags, the disk and the cluster into the result.
+func (r *run) sumSite() {
+	res := r.result
+	o := r.options
+	res.Options = outcome.Options{
+		HasPlan: len(o.Plan) > 0, Restore: o.Restore, Protect: o.Protect, Elect: o.Elect, InPod: o.inPod(), MayLatch: o.mayLatch(),
+		DiscardLocal: o.DiscardLocal, AcceptLoss: o.AcceptLoss, CommandConfig: o.CommandConfig,
+	}
+	res.Pod = podOf(o)
+	res.WithoutQuorum = r.presumesFencing
+	res.Connected = r.metadata != nil
+	if r.dirs != nil {
+		res.MetaFile = filepath.Join(r.broker.MetadataDir(), "meta.properties")
+		_, err := os.Stat(res.MetaFile)
+		res.HasMetaFile = err == nil
+		res.Outage = r.outage()
+		res.FormatCommand = r.formatCommand()
+	}
+	if !res.Connected {
+		return
+	}
+
+	for _, n := range r.metadata.brokers {
+		res.Running = append(res.Running, n.NodeID)
+	}
+
+	res.TopicIDs = map[string][16]byte{}
+	for _, p := range r.metadata.partitions {
+		res.TopicIDs[p.Topic] = p.topicID
+	}
+	// A judgment is of the topic as it was then.
+	for _, j := range r.judgments {
+		res.TopicIDs[j.Topic] = j.topicID
+	}
+
+	res.Kafka = shell.Kafka{Bootstrap: r.bootstrap(), CommandConfig: r.options.CommandConfig}
+	if r.broker.Client.TLS != nil || r.broker.Client.SASL != nil {
+		res.Kafka.CommandConfig = cmp.Or(r.options.CommandConfig, placeholderLogin)
+	}
+	res.Membership = r.membership()
+	if r.isOrdinaryStart() {
+		res.Lacking = len(r.replicas(func(p *partition) bool { return r.dirs.PartitionDir(p.Partition) == nil }))
+	}
+	if len(r.options.Plan) == 0 && len(r.candidates) > 0 {
+		res.PreparedEarlier = len(r.replicas(r.wasPreparedEarlier))
+	}
+}
+
+func (r *run) wasPreparedEarlier(p *partition) bool {
+	_, isCandidate := slices.BinarySearchFunc(r.candidates, p.Partition, (*candidate).Compare)
+	return p.leader >= 0 && !isCandidate && !r.lacksLog(p) && r.dirs.PartitionDir(p.Partition).Prepared()
+}
+
+func (s *site) outage() outcome.Outage {
+	q := cmp.Or(s.checkedQuorum, s.quorum)
+	nextVoter := int32(-1)
+	if q != nil {
+		nextVoter = q.Next()
+	}
+	return outcome.Outage{
+		NoLeader: s.lacksLeader(q), NextVoter: nextVoter, IsController: s.broker.IsController(),
+		MayVote: s.broker.IsController() && !s.lacksDirectoryID(), IsDynamic: s.broker.HasDynamicQuorum(),
+		HasMetadataLog: s.dirs.HasMetadataLog(), Command: s.controllerCommand(),
+	}
+}
+
+// lacksLeader reports whether the quorum is down. A node that is only a broker may simply be unable to reach it.
+func (s *site) lacksLeader(q *placement.Quorum) bool {
+	return q != nil && !q.Active && (q.Responding > 0 || s.broker.IsController())
+}
+
+// controllerCommand starts the node without its broker. It returns "" if a container's script starts the node.
+func (s *site) controllerCommand() string {
+	listeners := strings.Join(s.broker.ControllerListeners(), ",")
+	if s.options.File == "" || s.broker.StartScriptFormats() || listeners == "" {
+		return ""
+	}
+	// The operator's own overrides are left out, because they may have secrets.
+	return shell.Line("kafka-server-start.sh", s.options.File, "--override", fmt.Sprint("node.id=", s.broker.ID),
+		"--override", "process.roles=controller", "--override", "listeners="+listeners)
+}
+
+// formatCommand returns "" unless the operator must format a log directory, and the cluster's id is known.
+func (s *site) formatCommand() string {
+	clusterID := s.broker.ClusterID
+	if s.metadata != nil {
+		clusterID = s.metadata.clusterID
+	}
+	isFormatted := s.dirs.Formatted() && !s.lacksDirectoryID() // metadata.log.dir can be a disk of its own.
+	if isFormatted || clusterID == "" || s.options.inPod() || s.broker.StartScriptFormats() {
+		return ""
+	}
+
+	words := []string{"kafka-storage.sh", "format", "--ignore-formatted", "--cluster-id=" + clusterID, "--config", s.options.File}
+	// Without this flag the command fails, and suggests --standalone, which would found a second quorum.
+	if s.broker.IsController() && s.broker.HasDynamicQuorum() {
+		words = append(words, "--no-initial-controllers")
+	}
+	return shell.Line(words...)
+}
+
+func podOf(o *Options) outcome.Pod {
+	if !o.inPod() {
+		return outcome.Pod{}
+	}
+	p := outcome.Pod{Name: os.Getenv("TIERGATE_POD"), Namespace: os.Getenv("TIERGATE_NAMESPACE"), Stale: o.stale}
+	if p.Name == "" || p.Namespace == "" {
+		return p
+	}
+
+	p.Annotated = []string{restoreVariable, discardVariable, acceptVariable}
+	for _, name := range []string{checkedVariable, electVariable} {
+		if _, exists := os.LookupEnv(name); exists {
+			p.Annotated = append(p.Annotated, name)
+		}
+	}
+	return p
 }

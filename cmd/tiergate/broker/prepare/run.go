@@ -11,6 +11,8 @@ import (
 	"slices"
 	"time"
 
+	"tiergate/cmd/tiergate/broker/prepare/outcome"
+	"tiergate/cmd/tiergate/broker/prepare/render"
 	"tiergate/internal/output"
 	"tiergate/internal/program"
 	"tiergate/upstream/lookup"
@@ -36,13 +38,15 @@ type run struct {
 	judgments judgments
 	judged    bool
 	// earlierDrops are those of the judgments that a second look at the cluster has superseded.
-	earlierDrops []dropped
+	earlierDrops []outcome.Dropped
+	// groups would miss records of a restored partition.
+	groups []groupAhead
 	// latched means that the run has found a latch, and lifted that it has removed one, or would have in a dry run.
 	latched, lifted bool
 	// postponed means that the run changes no log, because a restore holds the broker back.
 	postponed bool
 	// result is nil until the broker is open. summary is its text, and wayOut the part that ends a hold.
-	result          *result
+	result          *outcome.Outcome
 	summary, wayOut string
 }
 
@@ -67,7 +71,7 @@ func (r *run) run(stop program.Stop) (code int, err error) {
 	if hasLatch && r.result == nil {
 		r.result = newResult(r.broker.ID)
 	}
-	hasNews := hasLatch || r.result != nil && (end != endFailed || len(r.candidates)+len(r.judgments)+len(r.result.Removed) > 0)
+	hasNews := hasLatch || r.result != nil && (end != outcome.EndFailed || len(r.candidates)+len(r.judgments)+len(r.result.Removed) > 0)
 	if !hasNews && !r.options.Protect {
 		return exitCodes[end], err
 	}
@@ -97,7 +101,7 @@ func (r *run) work(stop program.Stop) error {
 	}
 
 	r.result = newResult(r.broker.ID)
-	r.result.isStranger = r.isStranger()
+	r.result.IsStranger = r.isStranger()
 	if r.metadata == nil {
 		r.judged = true // The cluster is new.
 		return nil
@@ -112,13 +116,13 @@ func (r *run) work(stop program.Stop) error {
 func endOf(ctx context.Context, err error) (string, error) {
 	switch cause := context.Cause(ctx); {
 	case err == nil:
-		return endComplete, nil
+		return outcome.EndComplete, nil
 	case errors.Is(cause, errTimeout):
-		return endTimeout, errors.Join(cause, uncanceled(err))
+		return outcome.EndTimeout, errors.Join(cause, uncanceled(err))
 	case cause != nil:
-		return endStopped, uncanceled(err)
+		return outcome.EndStopped, uncanceled(err)
 	}
-	return endFailed, err
+	return outcome.EndFailed, err
 }
 
 // withSpareTime limits work that only informs. That work gets at most a quarter of what is left of --timeout, whose end
@@ -169,7 +173,7 @@ func (r *run) prepareAll(ctx context.Context, partitions []*partition, place fun
 		}
 		r.display.progress("waiting", len(r.candidates), len(r.candidates)+len(again),
 			fmt.Sprintf("Waiting up to %s for %s: %s.", output.Duration(r.options.Wait), program.Count(len(again), "partition"),
-				sentence(again[0].why)))
+				render.Sentence(again[0].why)))
 		if err := cmp.Or(program.Sleep(ctx, 2*lookEvery), r.look(ctx)); err != nil {
 			return err
 		}

@@ -8,6 +8,8 @@ import (
 	"context"
 	"fmt"
 	"slices"
+
+	"tiergate/cmd/tiergate/broker/prepare/outcome"
 )
 
 // stopped prepares the replicas of a broker that does not run, and finds out whether the broker may start.
@@ -79,7 +81,7 @@ func (r *run) prepareFollowers(ctx context.Context) error {
 	}
 	// If a leader has died meanwhile, its partitions are judged too.
 	before := len(r.candidates)
-	r.candidates = slices.DeleteFunc(r.candidates, func(c *candidate) bool { return c.why == noLeader && c.old == nil })
+	r.candidates = slices.DeleteFunc(r.candidates, func(c *candidate) bool { return c.why == outcome.NoLeader && c.old == nil })
 	if len(r.candidates) == before {
 		return nil
 	}

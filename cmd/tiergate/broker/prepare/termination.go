@@ -8,6 +8,9 @@ import (
 	"os"
 	"strings"
 
+	"tiergate/cmd/tiergate/broker/prepare/outcome"
+	"tiergate/cmd/tiergate/broker/prepare/render"
+	"tiergate/cmd/tiergate/shell"
 	"tiergate/internal/program"
 )
 
@@ -50,11 +53,12 @@ func (r *run) writeTerminationLog(code int, err error, flag string) {
 }
 
 // wayOutText returns what a termination message must keep. The steps matter more than the explanations above them.
-func (r *report) wayOutText() string {
-	if text := r.stepsText() + r.releaseText(); r.result.HeldBack && len(text) <= maxTerminationMessage-maxTerminationLine {
+func wayOutText(o *outcome.Outcome, steps []shell.Step) string {
+	release := render.Release(o)
+	if text := render.Steps(o, steps) + release; o.HeldBack && len(text) <= maxTerminationMessage-maxTerminationLine {
 		return text
 	}
-	return r.releaseText()
+	return release
 }
 
 // shorten fits a text into a termination message. It never cuts a command, since a part of one could do harm.
@@ -82,8 +86,8 @@ func firstLines(text string, room int) (lines string, isWhole bool) {
 	for line := range strings.Lines(text) {
 		switch {
 		case len(line) <= maxTerminationLine:
-		case strings.HasPrefix(line, commandIndent):
-			line = commandIndent + "(This line is too long. The container's log has it.)\n"
+		case strings.HasPrefix(line, shell.Indent):
+			line = shell.Indent + "(This line is too long. The container's log has it.)\n"
 		default:
 			line = strings.ToValidUTF8(line[:maxTerminationLine], "") + "...\n"
 		}

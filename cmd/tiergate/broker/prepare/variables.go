@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"tiergate/cmd/tiergate/broker/logdir"
+	"tiergate/cmd/tiergate/broker/prepare/outcome"
 	"tiergate/internal/input/parse"
 )
 
@@ -23,9 +24,6 @@ const (
 	electVariable   = "TIERGATE_ELECT"
 	discardVariable = "TIERGATE_DISCARD_LOCAL"
 	acceptVariable  = "TIERGATE_ACCEPT_LOSS"
-
-	// renewal at the end of a value makes it differ from the same value of an earlier hold.
-	renewal = "@2"
 )
 
 var variableNames = []string{restoreVariable, checkedVariable, electVariable, discardVariable, acceptVariable}
@@ -64,7 +62,7 @@ func (o *Options) admitVariables(dirs *logdir.Set, note func(string)) {
 
 func (o *Options) applyVariables(variables []string) error {
 	for _, variable := range variables {
-		name, value, _ := strings.Cut(strings.TrimSuffix(variable, renewal), "=")
+		name, value, _ := strings.Cut(strings.TrimSuffix(variable, outcome.Renewal), "=")
 		var err error
 		switch name {
 		case restoreVariable:

@@ -18,6 +18,7 @@ import (
 
 	"tiergate/cmd/tiergate/broker/logdir"
 	"tiergate/cmd/tiergate/broker/placement"
+	"tiergate/cmd/tiergate/broker/prepare/outcome"
 	"tiergate/upstream/lookup"
 )
 
@@ -80,7 +81,7 @@ func (c *candidate) write() (err error) {
 	if partitionDir != nil {
 		err = partitionDir.Replace(c.log)
 	} else if partitionDir, err = c.dir.Add(c.log); errors.Is(err, fs.ErrExist) {
-		c.why = hasPartitionDir // the plan was executed early
+		c.why = outcome.HasPartitionDir // the plan was executed early
 		return nil
 	}
 	if err == nil {
@@ -175,7 +176,7 @@ func (w *writer) announce(ctx context.Context, byDir map[*logdir.Dir][]*candidat
 			t := &to.Topics[len(to.Topics)-1]
 			t.Partitions = append(t.Partitions, c.Index)
 			open[c.Partition] = c
-			c.why = noLogDirChoice // This stays unless the broker accepts the directory.
+			c.why = outcome.NoLogDirChoice // This stays unless the broker accepts the directory.
 		}
 		req.Dirs = append(req.Dirs, to)
 	}

@@ -1,16 +1,16 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-package prepare
+package advice
 
 import (
 	"cmp"
 	"fmt"
 	"slices"
 
+	"tiergate/cmd/tiergate/broker/prepare/outcome"
 	"tiergate/cmd/tiergate/shell"
 	"tiergate/internal/output"
-	"tiergate/internal/program"
 )
 
 // resetKind says why a group is reset to its offset. The steps have this order.
@@ -43,32 +43,32 @@ var resetTexts = map[resetKind]string{
 		"RUN NO OTHER RESET of them in these partitions, whichever run has printed it. ",
 }
 
-func (g groupAhead) resetKind() resetKind {
+func kindOf(g outcome.GroupAhead) resetKind {
 	switch {
-	case g.of.mayKeepOtherHistory():
+	case g.MayKeepOtherHistory:
 		return resetAfterChoice
-	case g.replays() && len(g.of.branches) > 0:
+	case g.Replays && g.HasBranches:
 		return resetAfterBranch
 	case g.ShorterTo != nil:
 		return resetWithShorter
-	case g.replays():
+	case g.Replays:
 		return resetUnproven
-	case g.target() < g.End:
+	case g.Target() < g.End:
 		return resetToFork
 	}
 	return resetToEnd
 }
 
 // resetSteps reset the groups that would miss records. Groups with the same text are next to each other.
-func (r *report) resetSteps() []shell.Step {
-	groups := slices.Clone(r.result.Groups)
-	slices.SortStableFunc(groups, func(a, b groupAhead) int { return cmp.Compare(a.resetKind(), b.resetKind()) })
+func resetSteps(o *outcome.Outcome) []shell.Step {
+	groups := slices.Clone(o.Groups)
+	slices.SortStableFunc(groups, func(a, b outcome.GroupAhead) int { return cmp.Compare(kindOf(a), kindOf(b)) })
 
 	var steps, fallbacks []shell.Step
 	for _, g := range groups {
 		s := shell.Step{
-			Do: shell.After, Note: g.repeatsText(), Command: r.resetCommand(g),
-			Text: resetTexts[g.resetKind()] + "Stop the groups now. When the partitions have leaders, reset them:",
+			Do: shell.After, Note: repeatsText(g), Command: resetCommand(o, g),
+			Text: resetTexts[kindOf(g)] + "Stop the groups now. When the partitions have leaders, reset them:",
 		}
 		if g.ResetTo != nil {
 			steps = append(steps, s)
@@ -76,40 +76,22 @@ func (r *report) resetSteps() []shell.Step {
 		}
 		// --checked does not tell a broker whose turn will come from one that is gone for good.
 		s.Do = shell.Fallback
-		s.Nodes = shell.SortedNodes(g.of.facts.Successors())
+		s.Nodes = shell.SortedNodes(g.Successors)
 		s.Text = onlyIfGone(s.Nodes) + s.Text
 		fallbacks = append(fallbacks, s)
 	}
 	slices.SortStableFunc(fallbacks, func(a, b shell.Step) int { return slices.Compare(a.Nodes, b.Nodes) })
 
-	deferred := slices.DeleteFunc(slices.Clone(r.result.Groups), func(g groupAhead) bool { return g.ResetTo != nil })
+	deferred := slices.DeleteFunc(slices.Clone(o.Groups), func(g outcome.GroupAhead) bool { return g.ResetTo != nil })
 	return slices.Concat(steps, deferredSteps(deferred), fallbacks)
 }
 
-// withFewFallbacks returns the steps for the text. The fallbacks are rarely needed, and there can be one for each group
-// in each partition. So the text has only maxRows of them, and a note on the others.
-func withFewFallbacks(steps []shell.Step) []shell.Step {
-	isFallback := func(s shell.Step) bool { return s.Do == shell.Fallback && s.Note != "" } // Only resets have notes.
-	first := slices.IndexFunc(steps, isFallback)
-	others := slices.DeleteFunc(slices.Clone(steps), isFallback)
-	omitted := len(steps) - len(others) - maxRows
-	if omitted <= 0 {
-		return steps
-	}
-	shown := steps[first : first+maxRows] // resetSteps puts them next to each other.
-	rest := shell.Step{
-		Text: shown[maxRows-1].Text,
-		Note: fmt.Sprintf("... and %s. To get all, run this command with --json BEFORE you start the broker.", program.Count(omitted, "more reset")),
-	}
-	return slices.Concat(others[:first], shown, []shell.Step{rest}, others[first:])
-}
-
 // repeatsText says what a reset costs. Remote storage tells only offsets, of which some can be markers of transactions.
-func (g groupAhead) repeatsText() string {
+func repeatsText(g outcome.GroupAhead) string {
 	if g.MaxRepeated == 0 {
-		return fmt.Sprintf("%s reads no record of %s again.", g.Group, g.id())
+		return fmt.Sprintf("%s reads no record of %s again.", g.Group, g.ID())
 	}
-	text := fmt.Sprintf("%s reads up to %s of %s again.", g.Group, countRecords(g.MaxRepeated), g.id())
+	text := fmt.Sprintf("%s reads up to %s of %s again.", g.Group, CountRecords(g.MaxRepeated), g.ID())
 	if g.ShorterTo != nil {
 		text += fmt.Sprintf(" The shorter reset repeats none: write --to-offset %d in place of --to-earliest.", *g.ShorterTo)
 	}
@@ -117,7 +99,7 @@ func (g groupAhead) repeatsText() string {
 }
 
 // deferredSteps name the groups whose resets depend on the log of a broker that is still stopped.
-func deferredSteps(groups []groupAhead) []shell.Step {
+func deferredSteps(groups []outcome.GroupAhead) []shell.Step {
 	if len(groups) == 0 {
 		return nil
 	}
@@ -125,29 +107,26 @@ func deferredSteps(groups []groupAhead) []shell.Step {
 	var nodes []int32
 	for _, g := range groups {
 		names = append(names, g.Group)
-		nodes = append(nodes, g.of.facts.Successors()...)
+		nodes = append(nodes, g.Successors...)
 	}
 	nodes = shell.SortedNodes(nodes)
 	return []shell.Step{{Do: shell.After, Nodes: nodes, Text: fmt.Sprintf(
 		"These groups may miss records, so stop them now: %s. Their resets depend on the logs of %s, where this command prints them. "+
-			"If it prints none there, check the groups with docs/after-recovery.md.", output.Listed(slices.Compact(names)), nodeNames(nodes))}}
+			"If it prints none there, check the groups with docs/after-recovery.md.", output.Listed(slices.Compact(names)), NodeNames(nodes))}}
 }
 
-// replays reports whether a group goes back to the log start. A share group always does, since it commits no leader epoch.
-func (g groupAhead) replays() bool { return g.target() <= g.of.facts.Remote.Start() }
-
-func (r *report) resetCommand(g groupAhead) string {
+func resetCommand(o *outcome.Outcome, g outcome.GroupAhead) string {
 	tool, topicFlag := "kafka-consumer-groups.sh", "--topic"
 	switch g.Type {
-	case streamsGroup:
+	case outcome.StreamsGroup:
 		tool, topicFlag = "kafka-streams-groups.sh", "--input-topic"
-	case shareGroup:
+	case outcome.ShareGroup:
 		tool = "kafka-share-groups.sh"
 	}
-	to := []string{"--to-offset", fmt.Sprint(g.target())}
-	if g.replays() {
+	to := []string{"--to-offset", fmt.Sprint(g.Target())}
+	if g.Replays {
 		to = []string{"--to-earliest"}
 	}
-	args := slices.Concat([]string{"--group", g.Group, topicFlag, patternOf(g.id()), "--reset-offsets"}, to, []string{"--execute"})
-	return r.onTopic(g.Topic, r.kafka.Command(tool, args...))
+	args := slices.Concat([]string{"--group", g.Group, topicFlag, g.Pattern(), "--reset-offsets"}, to, []string{"--execute"})
+	return onTopic(o, g.Topic, o.Kafka.Command(tool, args...))
 }
