@@ -590,17 +590,38 @@ func (s *stalling) Write(p []byte) (int, error) {
 	return s.TCPConn.Write(p)
 }
 
+// closingLater closes its direction only when the broker has its connection. On a busy machine, a close
+// during the dial would count as a client that has given up.
+type closingLater struct {
+	*stalling
+	dialed <-chan struct{}
+}
+
+func (c closingLater) CloseWrite() error {
+	select {
+	case <-c.dialed:
+		return c.stalling.CloseWrite()
+	case <-time.After(time.Minute):
+		return errors.New("the broker got no request")
+	}
+}
+
 // Sessions on several loops, with readers and writers that stall at random on both
 // sides, few pipes and few exchanges at once: every byte arrives, and no session waits
 // for a wake-up that was lost.
 func TestManySessionsThatStall(t *testing.T) {
 	const sessions = stallers
+	var dialed [sessions]chan struct{}
+	for i := range dialed {
+		dialed[i] = make(chan struct{})
+	}
 	b := newBroker(t, func(c *net.TCPConn) {
 		frame, err := readFrame(c)
 		if err != nil {
 			return
 		}
 		seed := uint64(codec.RequestCorrelationID(frame))
+		close(dialed[seed])
 		slow := newStalling(c, seed+1000)
 		if err = performOn(io.MultiReader(bytes.NewReader(frame), slow), slow, stallScript(seed), seed); err != nil {
 			t.Errorf("broker of session %d: %v", seed, err)
@@ -618,7 +639,7 @@ func TestManySessionsThatStall(t *testing.T) {
 			_ = c.SetReadBuffer(16 << 10)
 		}
 		go func() {
-			if err := playOn(newStalling(c, i), stallScript(i), i); err != nil {
+			if err := playOn(closingLater{newStalling(c, i), dialed[i]}, stallScript(i), i); err != nil {
 				errs <- fmt.Errorf("session %d: %w", i, err)
 				return
 			}
