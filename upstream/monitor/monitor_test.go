@@ -184,9 +184,6 @@ func (b *bed) timeOf(topic string, partition int32, offset int64) time.Time {
 	if len(fetched) == 0 || fetched[0].Offset != offset {
 		b.t.Fatalf("records %v, want the one at %d", fetched, offset)
 	}
-	if got, err := TimeOfRecord(b.t.Context(), leader, topic, topicID, partition, offset); !got.Equal(fetched[0].Timestamp) {
-		b.t.Errorf("TimeOfRecord returns %v, %v; want %v", got, err, fetched[0].Timestamp)
-	}
 	return fetched[0].Timestamp
 }
 

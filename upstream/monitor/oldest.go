@@ -8,10 +8,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
-
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/upstream/lookup"
 	"tiergate/upstream/monitor/overdue"
@@ -19,30 +15,6 @@ import (
 
 // errNoRecord is a response to Fetch without the record, for example because it was deleted.
 var errNoRecord = errors.New("the broker returned no record at the offset")
-
-// TimeOfRecord returns the timestamp of the record at an offset, from the leader. The broker
-// reads and sends one batch. It needs READ on the topic. The time is zero if the record has no
-// timestamp.
-//
-// It decompresses the batch, which can take any amount of memory. The monitor reads only the batch's header instead.
-func TimeOfRecord(
-	ctx context.Context, leader *kgo.Broker, topic string, topicID [16]byte, partition int32, offset int64,
-) (time.Time, error) {
-	record := question{Partition: &Partition{Topic: topic, topicID: topicID, Partition: partition}, offset: offset}
-	resp, err := fetchOf([]question{record}, highWatermark, 1).RequestWith(ctx, leader)
-	if err != nil {
-		return time.Time{}, err
-	}
-	if resp.ErrorCode != 0 || len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 {
-		return time.Time{}, cmp.Or(kerr.ErrorForCode(resp.ErrorCode), errNoRecord)
-	}
-	opts := kgo.ProcessFetchPartitionOpts{KeepControlRecords: true, Offset: offset, Topic: topic, Partition: partition}
-	got, _ := kgo.ProcessFetchPartition(opts, &resp.Topics[0].Partitions[0], kgo.DefaultDecompressor(), nil)
-	if got.Err != nil || len(got.Records) == 0 {
-		return time.Time{}, cmp.Or(got.Err, errNoRecord)
-	}
-	return instantOf(got.Records[0].Timestamp).time(), nil
-}
 
 // batchTimes holds the first and the highest timestamp of a batch. A missing timestamp is 0.
 type batchTimes struct{ First, Highest instant }
