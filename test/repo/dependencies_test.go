@@ -360,18 +360,18 @@ func tableRows(text string) [][]string {
 func TestArchitecturePackages(t *testing.T) {
 	var listed []string
 	codeSpan := regexp.MustCompile("`[^`]*`")
-	for _, row := range architectureTable(t, "Packages") {
+	for _, row := range architectureTable(t, "Folders") {
 		for _, name := range codeSpan.FindAllString(row[0], -1) {
 			folder := strings.Trim(name, "`")
 			if _, err := os.Stat(folder); err != nil {
-				t.Errorf("ARCHITECTURE.md, Packages: %v", err)
+				t.Errorf("ARCHITECTURE.md, Folders: %v", err)
 			}
 			listed = append(listed, folder)
 		}
 	}
 	goFiles(t, func(file string) {
 		if folder := path.Dir(file); !strings.HasSuffix(file, "_test.go") && !below(folder, listed) {
-			t.Errorf("ARCHITECTURE.md, Packages: no row for %s", folder)
+			t.Errorf("ARCHITECTURE.md, Folders: no row for %s", folder)
 		}
 	})
 }
