@@ -28,27 +28,16 @@ import (
 
 // These tests run the commands that prepare prints, as it prints them.
 
-// step is an element of the result's list "next".
-type step struct {
-	Do, Command string
-	Nodes       []int32
-	Flags       []string
-}
-
 // shell runs a printed command, with Kafka's scripts on the PATH.
-func (l *lab) shell(command string) {
+func (l *unprivilegedLab) shell(command string) {
 	l.T.Helper()
 	l.Must(stand.WriteKafkaScripts(l.Jars(), l.dir))
 	l.Commands = l.dir
-	result := l.Shell(command)
-	l.T.Logf("%s\n%s%s", command, result.Stdout, result.Stderr)
-	if result.ExitCode != 0 {
-		l.T.Fatalf("the exit code is %d", result.ExitCode)
-	}
+	l.WantExit(0, command)
 }
 
 // java runs a tool, and returns its standard output.
-func (l *lab) java(tool kafka.Tool) string {
+func (l *unprivilegedLab) java(tool kafka.Tool) string {
 	l.T.Helper()
 	out, err := l.Jars().Command(tool, l.dir).Output()
 	l.Must(err)
@@ -56,9 +45,9 @@ func (l *lab) java(tool kafka.Tool) string {
 }
 
 // runPrinted runs the commands of a result that contain a text, and wants at least one.
-func (l *lab) runPrinted(res result, text string) {
+func (l *unprivilegedLab) runPrinted(res stand.PrepareResult, text string) {
 	l.T.Helper()
-	steps := slices.DeleteFunc(slices.Clone(res.Next), func(s step) bool { return !strings.Contains(s.Command, text) })
+	steps := slices.DeleteFunc(slices.Clone(res.Next), func(s stand.Step) bool { return !strings.Contains(s.Command, text) })
 	if len(steps) == 0 {
 		l.T.Fatalf("no command has %q: %+v", text, res)
 	}
@@ -67,12 +56,12 @@ func (l *lab) runPrinted(res result, text string) {
 	}
 }
 
-func (l *lab) awaitFenced(nodes ...int32) {
+func (l *unprivilegedLab) awaitFenced(nodes ...int32) {
 	l.T.Helper()
 	l.Must(cluster.AwaitFenced(l.Ctx, l.client.Broker(1), nodes...))
 }
 
-func (l *lab) committed(group, topic string) int64 {
+func (l *unprivilegedLab) committed(group, topic string) int64 {
 	l.T.Helper()
 	offsets, err := l.Admin().FetchOffsets(l.Ctx, group)
 	l.Must(err)
@@ -81,7 +70,7 @@ func (l *lab) committed(group, topic string) int64 {
 }
 
 // commit includes the leader epoch, as Java's consumer does. The topic must have had only one leader.
-func (l *lab) commit(group, topic string, offset int64) {
+func (l *unprivilegedLab) commit(group, topic string, offset int64) {
 	l.T.Helper()
 	starts, err := l.Admin().ListStartOffsets(l.Ctx, topic)
 	l.Must(cmp.Or(err, starts.Error()))
@@ -91,7 +80,7 @@ func (l *lab) commit(group, topic string, offset int64) {
 }
 
 // metadataEnd returns the high watermark of the metadata topic for the replica id -1, and its log end for -2.
-func (l *lab) metadataEnd(ctx context.Context, replica int32) (int64, error) {
+func (l *unprivilegedLab) metadataEnd(ctx context.Context, replica int32) (int64, error) {
 	req := kafka.ListOffsetsRequest([]string{codec.RemoteLogMetadata}, []int32{0}, codec.LatestTimestamp)
 	req.ReplicaID = replica
 	end, err := cluster.Offset(ctx, l.client.Broker(1), req)
@@ -100,8 +89,8 @@ func (l *lab) metadataEnd(ctx context.Context, replica int32) (int64, error) {
 
 // loseTwoOfThree kills the nodes 2 and 3, which have the topic that it returns. Node 1 begins an upload before they are
 // fenced, so the metadata topic ends above its high watermark, and has too few replicas to move it.
-func loseTwoOfThree(t *testing.T, version string) (*lab, *topic, cluster.Delivered) {
-	l := launch(t, version, 3, func(_ *lab, o *kafka.Options) {
+func loseTwoOfThree(t *testing.T, version string) (*unprivilegedLab, *topic, cluster.Delivered) {
+	l := launch(t, version, 3, func(_ *unprivilegedLab, o *kafka.Options) {
 		o.Properties["rlmm.config.remote.log.metadata.topic.num.partitions"] = "1"
 	})
 	lost := l.topic("lost", 2, 3).set("min.insync.replicas", "2").write(10).uploaded(9).must()
@@ -138,11 +127,11 @@ func restoreBelowMinimumISR(t *testing.T, version string) {
 		t.Fatalf("got %+v", res)
 	}
 	// The resets of a broker that Kafka cannot elect are only a fallback.
-	if !slices.ContainsFunc(res.Next, func(s step) bool { return s.Do == "after" && strings.Contains(s.Command, "--reset-offsets") }) {
+	if !slices.ContainsFunc(res.Next, func(s stand.Step) bool { return s.Do == "after" && strings.Contains(s.Command, "--reset-offsets") }) {
 		res = l.prepare(2, 0, "--restore", "--checked=2,3")
 	}
 	// An election by hand lets node 3 lead alone, whichever broker was fenced last.
-	l.Must(l.Node(3).Start(l.Ctx))
+	l.StartNode(3)
 	lost.electUncleanly(3).must()
 	l.Await("the group's coordinator", func(ctx context.Context) error {
 		_, err := l.Admin().FetchOffsets(ctx, "ahead")
@@ -173,7 +162,7 @@ func TestStalledMetadata(t *testing.T) {
 	l, lost, want := loseTwoOfThree(t, kafka.Kafka41)
 	restart := func() { l.Must(cmp.Or(l.Node(1).Stop(l.Ctx), l.Node(1).Start(l.Ctx))) }
 	restart()
-	var stalled result
+	var stalled stand.PrepareResult
 	for _, node := range []int32{2, 3} {
 		if res := l.prepare(node, 2, "--restore", "--checked=2,3"); res.HeldBack {
 			stalled = res
@@ -195,7 +184,7 @@ func TestStalledMetadata(t *testing.T) {
 // first no broker responds.
 func TestWholeClusterStarts(t *testing.T) {
 	stand.Tier(t, stand.Release)
-	l := launch(t, kafka.Kafka41, 3, func(_ *lab, o *kafka.Options) {
+	l := launch(t, kafka.Kafka41, 3, func(_ *unprivilegedLab, o *kafka.Options) {
 		for i := range o.Nodes {
 			o.Nodes[i].Role = kafka.RoleCombined
 		}
@@ -207,7 +196,7 @@ func TestWholeClusterStarts(t *testing.T) {
 	for _, wiped := range []bool{false, true} {
 		cluster.Kill(l.Brokers()...)
 		if wiped {
-			l.Must(l.Node(3).Wipe(l.Ctx))
+			l.WipeNode(3)
 		}
 		l.startProtected()
 		l.delivers(written, want)
@@ -217,7 +206,7 @@ func TestWholeClusterStarts(t *testing.T) {
 }
 
 // startProtected starts each broker as soon as its run of prepare --protect allows that.
-func (l *lab) startProtected() {
+func (l *unprivilegedLab) startProtected() {
 	protect := func(node int32) *process {
 		return l.start("prepare", l.ownedBy(node), "-b", strings.Join(l.BootstrapServers(), ","), "--protect", "--json", "--wait", "2m")
 	}
@@ -258,7 +247,7 @@ func (l *lab) startProtected() {
 		l.runPrinted(p.result(2), "kafka-leader-election.sh")
 	}
 	protect(3).wait(0)
-	l.Must(l.Node(3).Start(l.Ctx))
+	l.StartNode(3)
 }
 
 // TestGroupsAreReset has a share group and a streams group that have read beyond what is uploaded.
@@ -266,7 +255,7 @@ func TestGroupsAreReset(t *testing.T) {
 	stand.Tier(t, stand.Release)
 	for _, version := range stand.Repeats(kafka.Kafka43, kafka.Kafka44) {
 		t.Run(version, func(t *testing.T) {
-			groupsAreReset(launch(t, version, 2, func(_ *lab, o *kafka.Options) {
+			groupsAreReset(launch(t, version, 2, func(_ *unprivilegedLab, o *kafka.Options) {
 				for _, topic := range []string{"offsets.topic", "share.coordinator.state.topic"} {
 					o.Properties[topic+".num.partitions"] = "1"
 					o.Properties[topic+".replication.factor"] = "2"
@@ -277,7 +266,7 @@ func TestGroupsAreReset(t *testing.T) {
 	}
 }
 
-func groupsAreReset(l *lab) {
+func groupsAreReset(l *unprivilegedLab) {
 	p := l.topic("shared", 2).write(11).uploaded(9).must()
 	readShared := func(records int) string {
 		return l.java(kafka.Tool{Class: "org.apache.kafka.tools.consumer.ConsoleShareConsumer", Args: []string{
@@ -295,7 +284,7 @@ func groupsAreReset(l *lab) {
 	l.commit("streaming", p.name, 10)
 	l.lose(2)
 	l.awaitFenced(2)
-	var res result
+	var res stand.PrepareResult
 	for try := 0; try < 20 && !res.GroupsComplete; try++ { // The coordinators have just moved.
 		res = l.prepare(2, 0, "--restore")
 	}
@@ -303,7 +292,7 @@ func groupsAreReset(l *lab) {
 	if !res.GroupsComplete || len(res.Groups) != 2 || res.Groups[0].Type != "share" || res.Groups[1].Type != "streams" {
 		l.T.Fatalf("the groups are %+v", res.Groups)
 	}
-	l.Must(l.Node(2).Start(l.Ctx))
+	l.StartNode(2)
 	p.reaches(codec.LatestTimestamp, 9).write(2).must() // Producers do not wait for the reset.
 	l.runPrinted(res, "-groups.sh")
 	if got := l.committed("streaming", p.name); got != 9 {
@@ -316,7 +305,7 @@ func groupsAreReset(l *lab) {
 }
 
 // joinAndLeaveAsStreams sends the first and the last heartbeat of a Kafka Streams application, which leaves an empty group.
-func (l *lab) joinAndLeaveAsStreams(group, topic string) {
+func (l *unprivilegedLab) joinAndLeaveAsStreams(group, topic string) {
 	join := kmsg.NewPtrStreamsGroupHeartbeatRequest()
 	join.Group = group
 	join.MemberID = "member"
@@ -355,7 +344,7 @@ func TestMetricsAfterReplace(t *testing.T) {
 	all := shapes{}
 	for i := range 8 {
 		all[fmt.Sprint("far", i)] = func(p *topic) *topic {
-			return p.set("segment.bytes", "1048576").set(l.segmentKey(), "1048576").write(2)
+			return p.set("segment.bytes", "1048576").set(l.SegmentKey(), "1048576").write(2)
 		}
 	}
 	topics := l.build(all, "", 1, 2)
@@ -391,13 +380,13 @@ func TestAReplicaReturnsAfterARestore(t *testing.T) {
 	l.lose(2)
 	l.startPrepare(2, "--protect", "--wait", "20s").wait(2)
 	l.startPrepare(2, "--restore", "--checked=2,3").wait(0)
-	l.Must(l.Node(2).Start(l.Ctx))
+	l.StartNode(2)
 	p.reaches(codec.LatestTimestamp, 9).write(4).must()
 	if out := l.startPrepare(3, "--restore").wait(2); !strings.Contains(out, "\n    --discard-local=returning:0\n") {
 		t.Fatal("the output does not offer --discard-local")
 	}
 	l.startPrepare(3, "--restore", "--discard-local=returning:0").wait(0)
-	l.Must(l.Node(3).Start(l.Ctx))
+	l.StartNode(3)
 	l.Must(l.AwaitISR(l.Ctx, 3, p.name))
 	l.namesLostMarker(p.name)
 	l.takesOver(3, map[string]*topic{"": p})
@@ -414,7 +403,7 @@ func TestFormatOfAController(t *testing.T) {
 	stand.Tier(t, stand.Release)
 	l := launch(t, kafka.Kafka41, 2)
 	l.topic("formatted", 1, 2).write(10).uploaded(9).must()
-	l.Must(l.Node(2).Stop(l.Ctx))
+	l.StopNode(2)
 	dir := filepath.Join(l.dir, "new-disk")
 	l.Must(errors.Join(os.Mkdir(dir, 0o777), os.Chmod(dir, 0o777)))
 	file := l.file("controller.properties", fmt.Appendf(nil, "process.roles=broker,controller\nnode.id=2\nlog.dirs=%s\n"+
@@ -441,7 +430,7 @@ func TestMetadataOnTheSameBroker(t *testing.T) {
 	l.Must(cmp.Or(err, moved.Error(), l.AwaitOutOfISR(l.Ctx, 1, codec.RemoteLogMetadata)))
 	l.Must(cmp.Or(l.Node(2).Stop(l.Ctx), os.RemoveAll(l.folders(2, "beside-0")[0])))
 	l.startPrepare(2, "--restore").wait(0)
-	l.Must(l.Node(2).Start(l.Ctx))
+	l.StartNode(2)
 	l.delivers(p, want)
 }
 
@@ -465,13 +454,13 @@ func TestTheExampleOfTheManual(t *testing.T) {
 	l.startPrepare(3, "--restore", "--checked", "3,4").wait(2)
 	beforeStart := []string{"--restore", "--checked", "2,3,4"}
 	l.startPrepare(3, beforeStart...).wait(0)
-	l.Must(l.Node(3).Start(l.Ctx))
+	l.StartNode(3)
 	l.startPrepare(2, beforeStart...).wait(2)
 	l.runPrinted(l.prepare(2, 2, beforeStart...), "kafka-leader-election.sh")
 	l.startPrepare(2, beforeStart...).wait(0)
-	l.Must(l.Node(2).Start(l.Ctx))
+	l.StartNode(2)
 	l.startPrepare(4, beforeStart...).wait(0)
-	l.Must(l.Node(4).Start(l.Ctx))
+	l.StartNode(4)
 	p.start = p.end
 	l.delivers(p, want)
 	for _, node := range []int32{2, 4} {

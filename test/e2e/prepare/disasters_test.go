@@ -51,13 +51,13 @@ func TestHistoriesBesideKafka(t *testing.T) {
 
 // round is histories that have their own steps between the faults of the brokers.
 type round struct {
-	*lab
+	*unprivilegedLab
 	all   []*twins
 	began time.Time
 }
 
 func newRound(t *testing.T, version string, first, end int) *round {
-	l := launch(t, version, 3, func(_ *lab, o *kafka.Options) {
+	l := launch(t, version, 3, func(_ *unprivilegedLab, o *kafka.Options) {
 		o.HeapMiB = 512
 		o.Properties["remote.log.manager.task.interval.ms"] = "1000"
 	})
@@ -65,7 +65,7 @@ func newRound(t *testing.T, version string, first, end int) *round {
 	producer, err := l.Client(kgo.ProducerLinger(0), kgo.DisableIdempotentWrite(), kgo.MetadataMinAge(500*time.Millisecond))
 	l.Must(err)
 	t.Cleanup(producer.Close)
-	r := &round{lab: l, began: time.Now()}
+	r := &round{unprivilegedLab: l, began: time.Now()}
 	for i := first; i < end; i++ {
 		name := fmt.Sprint("history", i)
 		r.all = append(r.all, &twins{

@@ -29,7 +29,7 @@ var (
 )
 
 // wide creates a topic whose partitions each have one uploaded segment.
-func (l *lab) wide(name string, partitions int32, replicas ...int32) {
+func (l *unprivilegedLab) wide(name string, partitions int32, replicas ...int32) {
 	l.Must(l.CreateAssigned(l.Ctx, name, partitions, replicas, l.configs()))
 	for range 4 {
 		var records []*kgo.Record
@@ -81,11 +81,11 @@ func TestKills(t *testing.T) {
 func TestFaults(t *testing.T) {
 	stand.Tier(t, stand.Release)
 	l := launch(t, kafka.Kafka41, 4)
-	l.run("a full disk", fullDisk)
-	l.run("elections before the start", elections)
+	stand.Stage(l, "a full disk", fullDisk)
+	stand.Stage(l, "elections before the start", elections)
 }
 
-func fullDisk(l *lab) {
+func fullDisk(l *unprivilegedLab) {
 	if os.Geteuid() != 0 {
 		l.T.Skip("only root can mount a small disk")
 	}
@@ -95,10 +95,10 @@ func fullDisk(l *lab) {
 		}
 	}
 	l.wide("full", 60, 1, 2)
-	l.Must(l.Node(2).Stop(l.Ctx))
+	l.StopNode(2)
 	mount("mount", "-t", "tmpfs", "-o", "size=300k", "tmpfs")
 	l.T.Cleanup(func() {
-		l.Must(l.Node(2).Stop(l.Ctx))
+		l.StopNode(2)
 		mount("umount", "-l")
 		l.Must(cmp.Or(l.Node(2).Wipe(l.Ctx), l.Node(2).Start(l.Ctx)))
 	})
@@ -117,7 +117,7 @@ func fullDisk(l *lab) {
 }
 
 // elections: node 2 is prepared, and each topic has a twin that Kafka rebuilds alone.
-func elections(l *lab) {
+func elections(l *unprivilegedLab) {
 	local := logs()["local"]
 	all := shapes{"clean": local, "deleted": local, "unclean": local, "empty": local}
 	prepared, alone := l.build(all, "", 3, 4, 2), l.build(all, "alone-", 3, 4, 2)
@@ -132,7 +132,7 @@ func elections(l *lab) {
 	}
 	both("clean", func(p *topic) *topic { return p.elect(4).write(5) })
 	both("deleted", (*topic).delete)
-	l.Must(l.Node(4).Stop(l.Ctx))
+	l.StopNode(4)
 	both("unclean", func(p *topic) *topic { return p.write(8).uploaded(15) })
 	both("empty", func(p *topic) *topic { return p.assign(3, 2, 4) }) // node 4 will lead without having copied it
 	l.Must(cmp.Or(l.Node(3).Stop(l.Ctx), l.Node(4).Start(l.Ctx)))
@@ -160,7 +160,7 @@ func elections(l *lab) {
 }
 
 // intactAfterLoss is intact for a topic whose leader ends below the last upload, which the check must report too.
-func (l *lab) intactAfterLoss(node int32, topic string) {
+func (l *unprivilegedLab) intactAfterLoss(node int32, topic string) {
 	l.T.Helper()
 	l.Await("an intact replica, and the loss", func(context.Context) error {
 		p := l.start("replicas", "-b", l.Node(1).Address(), "--node", fmt.Sprint(node), "--read", "--topic", topic)
@@ -176,7 +176,7 @@ func (l *lab) intactAfterLoss(node int32, topic string) {
 // has the metadata.version of 3.9, and runs 4.1.
 func TestRandomHistories(t *testing.T) {
 	stand.Tier(t, stand.Release)
-	l := launch(t, kafka.Kafka39, 3, func(_ *lab, o *kafka.Options) {
+	l := launch(t, kafka.Kafka39, 3, func(_ *unprivilegedLab, o *kafka.Options) {
 		for i := range o.Nodes {
 			o.Nodes[i].Version = kafka.Kafka41
 		}
@@ -239,7 +239,7 @@ func TestRandomHistories(t *testing.T) {
 // TestThousandPartitions logs the time, and does not judge it.
 func TestThousandPartitions(t *testing.T) {
 	stand.Tier(t, stand.Release)
-	l := launch(t, kafka.Kafka41, 2, func(_ *lab, o *kafka.Options) {
+	l := launch(t, kafka.Kafka41, 2, func(_ *unprivilegedLab, o *kafka.Options) {
 		o.HeapMiB, o.Properties["remote.log.manager.task.interval.ms"] = 1024, "5000"
 		o.Properties["remote.log.manager.copier.thread.pool.size"] = "64"
 	})
@@ -252,7 +252,7 @@ func TestThousandPartitions(t *testing.T) {
 	l.Must(cmp.Or(l.Node(2).Start(l.Ctx), l.AwaitISR(l.Ctx, 2, "wide")))
 	l.intact(2, "wide")
 
-	l.Must(l.Node(2).Stop(l.Ctx))
+	l.StopNode(2)
 	res = l.prepare(2, 0, "--protect")
 	t.Logf("a start with nothing to do took %.2f s", res.Seconds)
 	if len(res.Prepared) != 0 || res.HeldBack {

@@ -24,7 +24,7 @@ import (
 
 // dockerWrapper runs the program with which Apache's image writes server.properties and formats the log directories.
 // It returns the path of that file.
-func (l *lab) dockerWrapper(jars kafka.Jars, mounted string, variables map[string]string) (string, kafka.Result) {
+func (l *unprivilegedLab) dockerWrapper(jars kafka.Jars, mounted string, variables map[string]string) (string, kafka.Result) {
 	l.T.Helper()
 	mountedDir := l.T.TempDir()
 	finalDir := l.T.TempDir()
@@ -42,7 +42,7 @@ func (l *lab) dockerWrapper(jars kafka.Jars, mounted string, variables map[strin
 }
 
 // loadProperties returns what Kafka reads from a file.
-func (l *lab) loadProperties(jars kafka.Jars, file string) map[string]string {
+func (l *unprivilegedLab) loadProperties(jars kafka.Jars, file string) map[string]string {
 	l.T.Helper()
 	source, err := filepath.Abs("testdata/PrintProperties.java")
 	l.Must(err)
@@ -83,12 +83,12 @@ func TestDockerWrapper(t *testing.T) {
 func TestImagesAndCordons(t *testing.T) {
 	stand.Tier(t, stand.Release)
 	l := launch(t, kafka.Kafka43, 2)
-	l.run("variables", configuredByVariables)
-	l.Must(l.Node(2).Stop(l.Ctx))
+	stand.Stage(l, "variables", configuredByVariables)
+	l.StopNode(2)
 	l.twoLogDirs(2)
-	l.Must(l.Node(2).Wipe(l.Ctx))
-	l.Must(l.Node(2).Start(l.Ctx))
-	l.run("two plans and a cordoned log directory", cordonedPlans)
+	l.WipeNode(2)
+	l.StartNode(2)
+	stand.Stage(l, "two plans and a cordoned log directory", cordonedPlans)
 }
 
 func fourLogs() shapes {
@@ -97,7 +97,7 @@ func fourLogs() shapes {
 }
 
 // configuredByVariables replaces the volume of a broker whose node id a shell command computes.
-func configuredByVariables(l *lab) {
+func configuredByVariables(l *unprivilegedLab) {
 	n := l.Node(2)
 	topics := l.build(fourLogs(), "", 1, 2)
 	written := l.loadProperties(l.Jars(), n.PropertiesPath())
@@ -140,7 +140,7 @@ func configuredByVariables(l *lab) {
 }
 
 // cordonedPlans cordons the log directory that tiergate would pick first. The config is dynamic, so the broker's file lacks it.
-func cordonedPlans(l *lab) {
+func cordonedPlans(l *unprivilegedLab) {
 	topics := l.onNode1(fourLogs())
 	cordoned := l.Node(2).DataDir() + "/a"
 	inA, _ := filepath.Glob(cordoned + "/*-[0-9]*")
@@ -175,7 +175,7 @@ func cordonedPlans(l *lab) {
 	l.leadsRight(2, topics)
 }
 
-func (l *lab) cordon(node int32, dir string) {
+func (l *unprivilegedLab) cordon(node int32, dir string) {
 	l.T.Helper()
 	alter := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	alter.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{

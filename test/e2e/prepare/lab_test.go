@@ -17,7 +17,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -32,10 +31,9 @@ func TestMain(m *testing.M) { os.Exit(stand.Main(m, []string{kafka.Kafka41})) }
 // nobody runs tiergate if the test is root.
 const nobody = 65534
 
-// lab is a cluster whose node 1 is the controller, and is never lost. Methods without an error result fail the test.
-type lab struct {
-	*replication.Cluster
-	stand.Base
+// unprivilegedLab runs tiergate as the owner of the log directories, who is not root. Node 1 is the controller, and is never lost.
+type unprivilegedLab struct {
+	stand.Lab
 	client *kgo.Client
 	// dir has tiergate, and files that it may read.
 	dir string
@@ -43,9 +41,9 @@ type lab struct {
 	listener, remote string
 }
 
-func newLab(t *testing.T) *lab {
+func newLab(t *testing.T) *unprivilegedLab {
 	t.Helper()
-	l := &lab{Base: stand.NewBase(t), listener: "PLAINTEXT"}
+	l := &unprivilegedLab{Lab: stand.NewLab(t), listener: "PLAINTEXT"}
 	var err error
 	l.dir, err = os.MkdirTemp("", "tiergate-prepare-")
 	l.Must(err)
@@ -64,7 +62,7 @@ func properties(brokers int) map[string]string {
 	return p
 }
 
-func launch(t *testing.T, version string, brokers int, changes ...func(*lab, *kafka.Options)) *lab {
+func launch(t *testing.T, version string, brokers int, changes ...func(*unprivilegedLab, *kafka.Options)) *unprivilegedLab {
 	t.Helper()
 	l := newLab(t)
 	o := kafka.Options{Version: version, TieredStorage: kafka.TieredStorageOn, Dir: l.dir, Properties: properties(brokers)}
@@ -81,44 +79,31 @@ func launch(t *testing.T, version string, brokers int, changes ...func(*lab, *ka
 	return l
 }
 
-func (l *lab) use(c *replication.Cluster) {
-	l.Cluster, l.remote = c, cmp.Or(l.remote, c.RemoteDir())
+func (l *unprivilegedLab) use(c *replication.Cluster) {
+	l.Cluster = c.Cluster
+	l.remote = cmp.Or(l.remote, c.RemoteDir())
 	l.T.Cleanup(c.Close)
 	stand.LogBrokersOnFailure(l.T, c.Kafka())
 	for dir := filepath.Dir(c.RemoteDir()); strings.HasPrefix(filepath.Base(dir), "tiergate-"); dir = filepath.Dir(dir) {
 		l.Must(os.Chmod(dir, 0o755))
 	}
-	var err error
-	l.client, err = c.Client(kgo.ProducerLinger(0))
-	l.Must(err)
-	l.T.Cleanup(l.client.Close)
+	l.client = l.Connect(kgo.ProducerLinger(0))
 }
 
-// run runs a subtest on the same brokers, unless an earlier one has left them in an unknown state.
-func (l *lab) run(name string, test func(*lab)) {
-	if !l.T.Run(name, func(t *testing.T) {
-		sub := *l
-		sub.T = t
-		test(&sub)
-	}) {
-		l.T.FailNow()
-	}
-}
-
-func (l *lab) file(name string, content []byte) string {
+func (l *unprivilegedLab) file(name string, content []byte) string {
 	file := filepath.Join(l.dir, name)
 	l.Must(os.WriteFile(file, content, 0o644))
 	return file
 }
 
 // twoLogDirs gives a stopped node two log folders.
-func (l *lab) twoLogDirs(node int32) {
+func (l *unprivilegedLab) twoLogDirs(node int32) {
 	n := l.Node(node)
 	l.Must(n.SetProperty("log.dirs", n.DataDir()+"/a,"+n.DataDir()+"/b"))
 }
 
 // folders returns the folders of a partition on a node.
-func (l *lab) folders(node int32, partition string) []string {
+func (l *unprivilegedLab) folders(node int32, partition string) []string {
 	one, _ := filepath.Glob(filepath.Join(l.Node(node).DataDir(), partition))
 	two, _ := filepath.Glob(filepath.Join(l.Node(node).DataDir(), "?", partition))
 	return append(one, two...)
@@ -127,11 +112,11 @@ func (l *lab) folders(node int32, partition string) []string {
 // process is a tiergate that has been started.
 type process struct {
 	*cluster.Command
-	l    *lab
+	l    *unprivilegedLab
 	args []string
 }
 
-func (l *lab) start(args ...string) *process {
+func (l *unprivilegedLab) start(args ...string) *process {
 	l.T.Helper()
 	words := append([]string{filepath.Join(l.dir, "tiergate")}, args...)
 	if id := strconv.Itoa(nobody); os.Geteuid() == 0 {
@@ -162,7 +147,7 @@ func (p *process) wait(code int) string {
 }
 
 // ownedBy gives the log directories of a node to the user who runs tiergate, and returns the node's properties file.
-func (l *lab) ownedBy(node int32) string {
+func (l *unprivilegedLab) ownedBy(node int32) string {
 	if os.Geteuid() == 0 { // The brokers are root.
 		_ = filepath.WalkDir(l.Node(node).DataDir(), func(path string, _ fs.DirEntry, _ error) error {
 			_ = os.Lchown(path, nobody, nobody)
@@ -173,61 +158,34 @@ func (l *lab) ownedBy(node int32) string {
 }
 
 // startPrepare starts `tiergate prepare` for a node, as the owner of its log directories.
-func (l *lab) startPrepare(node int32, flags ...string) *process {
+func (l *unprivilegedLab) startPrepare(node int32, flags ...string) *process {
 	l.T.Helper()
 	return l.start(append([]string{
 		"prepare", l.ownedBy(node), "-b", l.Node(1).ListenerAddress(l.listener), "--min-saving", "1", "--exclude-topic", "alone-*",
 	}, flags...)...)
 }
 
-// row is an element of any list of the result.
-type row struct {
-	Topic, Reason, Group, State, Type string
-	Partition                         int32
-	Start, End                        int64
-	Replaced                          bool
-	MayLead                           bool       `json:"may_lead"`
-	Newest                            *time.Time `json:"newest_record"`
-	Others                            []int32    `json:"other_replicas"`
-	MayHaveMore                       []int32    `json:"may_have_more"`
-	HaveMore                          []int32    `json:"have_more"`
-}
-
-type result struct {
-	End                         string
-	Seconds                     float64
-	Prepared, Restored, Removed []row
-	NotPrepared                 []row `json:"not_prepared"`
-	NotRestored                 []row `json:"not_restored"`
-	Groups                      []row `json:"groups_ahead"`
-	Doubts                      []row `json:"in_doubt"`
-	RemoteRead                  bool  `json:"remote_read"`
-	HeldBack                    bool  `json:"held_back"`
-	GroupsComplete              bool  `json:"groups_complete"`
-	Next                        []step
-}
-
-func (p *process) result(code int) (res result) {
+func (p *process) result(code int) (res stand.PrepareResult) {
 	p.l.T.Helper()
 	p.l.DecodeResult(p.wait(code), &res)
 	return res
 }
 
-func (l *lab) prepare(node int32, code int, flags ...string) result {
+func (l *unprivilegedLab) prepare(node int32, code int, flags ...string) stand.PrepareResult {
 	l.T.Helper()
 	return l.startPrepare(node, append(flags, "--json")...).result(code)
 }
 
 // find returns the row of a topic, or an empty one.
-func find(rows []row, topic string) row {
-	if i := slices.IndexFunc(rows, func(r row) bool { return r.Topic == topic }); i >= 0 {
+func find(rows []stand.PrepareRow, topic string) stand.PrepareRow {
+	if i := slices.IndexFunc(rows, func(r stand.PrepareRow) bool { return r.Topic == topic }); i >= 0 {
 		return rows[i]
 	}
-	return row{}
+	return stand.PrepareRow{}
 }
 
 // intact runs the command that prepare names for after the start.
-func (l *lab) intact(node int32, topics ...string) {
+func (l *unprivilegedLab) intact(node int32, topics ...string) {
 	l.T.Helper()
 	args := []string{"replicas", "-b", l.Node(1).Address(), "--node", fmt.Sprint(node), "--read"}
 	for _, topic := range topics {
@@ -243,7 +201,7 @@ func (l *lab) intact(node int32, topics ...string) {
 }
 
 // namesLostMarker runs the same command for a topic that was restored in the middle of its transaction.
-func (l *lab) namesLostMarker(topic string) {
+func (l *unprivilegedLab) namesLostMarker(topic string) {
 	l.T.Helper()
 	l.Await("the finding in "+topic, func(context.Context) error {
 		out := l.start("replicas", "-b", l.Node(1).Address(), "--read", "--json", "--topic", topic).wait(2)

@@ -58,7 +58,7 @@ func (p *topic) abortAround(n int) error {
 }
 
 // startsAt checks the result, and what the node has made of it.
-func (l *lab) startsAt(node int32, res result, topics map[string]*topic) {
+func (l *unprivilegedLab) startsAt(node int32, res stand.PrepareResult, topics map[string]*topic) {
 	l.T.Helper()
 	l.Must(l.AwaitISR(l.Ctx, node, names(topics)...))
 	for _, p := range topics {
@@ -71,18 +71,18 @@ func (l *lab) startsAt(node int32, res result, topics map[string]*topic) {
 func TestPrepare(t *testing.T) {
 	stand.Tier(t, stand.Quick)
 	l := launch(t, kafka.Kafka41, 2)
-	l.run("wiped", wipedDisk)
+	stand.Stage(l, "wiped", wipedDisk)
 }
 
 func TestPlan(t *testing.T) {
 	stand.Tier(t, stand.CI)
 	l := launch(t, kafka.Kafka41, 2)
-	l.Must(l.Node(2).Stop(l.Ctx))
+	l.StopNode(2)
 	l.twoLogDirs(2)
 	l.Must(cmp.Or(l.Node(2).Wipe(l.Ctx), l.Node(2).Start(l.Ctx)))
-	l.run("executed", planned)
-	l.run("unused", unusedPlan)
-	l.run("replace", replaced)
+	stand.Stage(l, "executed", planned)
+	stand.Stage(l, "unused", unusedPlan)
+	stand.Stage(l, "replace", replaced)
 }
 
 func TestVersions(t *testing.T) {
@@ -90,21 +90,21 @@ func TestVersions(t *testing.T) {
 	for _, version := range stand.Repeats(kafka.Kafka41, kafka.Kafka39, kafka.Kafka44) {
 		t.Run(version, func(t *testing.T) {
 			l := launch(t, version, 2)
-			l.run("a plan", planned)
-			l.run("killed and not formatted", unformatted)
-			l.run("two log folders", func(l *lab) {
-				wiped(l, func() { l.Must(l.Node(2).Stop(l.Ctx)); l.twoLogDirs(2); l.Must(l.Node(2).Wipe(l.Ctx)) }, func() {})
+			stand.Stage(l, "a plan", planned)
+			stand.Stage(l, "killed and not formatted", unformatted)
+			stand.Stage(l, "two log folders", func(l *unprivilegedLab) {
+				wiped(l, func() { l.StopNode(2); l.twoLogDirs(2); l.WipeNode(2) }, func() {})
 			})
-			l.run("a plan with two log folders", planned)
-			l.run("an unused plan", unusedPlan)
-			l.run("replace", replaced)
-			l.run("changes before the start", changed)
+			stand.Stage(l, "a plan with two log folders", planned)
+			stand.Stage(l, "an unused plan", unusedPlan)
+			stand.Stage(l, "replace", replaced)
+			stand.Stage(l, "changes before the start", changed)
 		})
 	}
 }
 
 // wiped prepares node 2 after lose, and starts it after then.
-func wiped(l *lab, lose, then func()) {
+func wiped(l *unprivilegedLab, lose, then func()) {
 	topics := l.build(logs(), "", 1, 2)
 	l.listsWithoutRecords(topics["local"], topics["aborted"])
 	stop := l.traffic("busy", 1, 2)
@@ -116,7 +116,7 @@ func wiped(l *lab, lose, then func()) {
 	res := l.prepare(2, 0)
 	l.startPrepare(2).wait(0) // it finds the replicas that were left to Kafka
 	then()
-	l.Must(l.Node(2).Start(l.Ctx))
+	l.StartNode(2)
 	l.startsAt(2, res, topics)
 	if topics["busy"] = stop(); find(res.Prepared, "busy").Start < 9 {
 		l.T.Errorf("busy is not prepared: %+v", res)
@@ -126,7 +126,7 @@ func wiped(l *lab, lose, then func()) {
 }
 
 // listsWithoutRecords checks what lets one small Fetch serve all partitions of a leader.
-func (l *lab) listsWithoutRecords(first, aborted *topic) {
+func (l *unprivilegedLab) listsWithoutRecords(first, aborted *topic) {
 	id := func(name string) [16]byte {
 		t, err := kafka.TopicMetadata(l.Ctx, l.client, name)
 		l.Must(err)
@@ -141,7 +141,7 @@ func (l *lab) listsWithoutRecords(first, aborted *topic) {
 }
 
 // unformatted is a container whose volume is new. Node 2 is still in the broker list when tiergate starts.
-func unformatted(l *lab) {
+func unformatted(l *unprivilegedLab) {
 	n := l.Node(2)
 	wiped(l, func() {
 		n.Kill()
@@ -149,7 +149,7 @@ func unformatted(l *lab) {
 	}, func() { l.format(2) })
 }
 
-func (l *lab) format(node int32) {
+func (l *unprivilegedLab) format(node int32) {
 	r, err := l.Jars().Run(l.Ctx, kafka.Tool{Class: "kafka.tools.StorageTool", Args: []string{"format", "-t", l.ClusterID(), "-c", l.Node(node).PropertiesPath()}})
 	if err != nil || r.ExitCode != 0 {
 		l.T.Fatal(err, r)
@@ -157,7 +157,7 @@ func (l *lab) format(node int32) {
 }
 
 // plan writes a reassignment to nodes 1 and 2.
-func (l *lab) plan(topics map[string]*topic) string {
+func (l *unprivilegedLab) plan(topics map[string]*topic) string {
 	var rows []string
 	for _, name := range names(topics) {
 		rows = append(rows, fmt.Sprintf(`{"topic":%q,"partition":0,"replicas":[1,2],"log_dirs":["any","any"]}`, name))
@@ -166,7 +166,7 @@ func (l *lab) plan(topics map[string]*topic) string {
 }
 
 // onNode1 builds logs, and takes them off node 2 again.
-func (l *lab) onNode1(all shapes) map[string]*topic {
+func (l *unprivilegedLab) onNode1(all shapes) map[string]*topic {
 	topics := l.build(all, "planned-", 1, 2)
 	for _, p := range topics {
 		p.assign(1).must()
@@ -180,7 +180,7 @@ func (l *lab) onNode1(all shapes) map[string]*topic {
 	return topics
 }
 
-func planned(l *lab) {
+func planned(l *unprivilegedLab) {
 	topics := l.onNode1(logs())
 	plan := l.plan(topics)
 	p := l.startPrepare(2, "--plan", plan, "--json")
@@ -202,7 +202,7 @@ func planned(l *lab) {
 }
 
 // unusedPlan leaves no folder behind, however the run ends. A topic that is made again then gets in sync.
-func unusedPlan(l *lab) {
+func unusedPlan(l *unprivilegedLab) {
 	local := logs()["local"]
 	topics := l.onNode1(shapes{"a": local, "b": local, "c": local})
 	plan := l.plan(topics)
@@ -247,16 +247,16 @@ func unusedPlan(l *lab) {
 }
 
 // replaced: node 2 was down, and has short logs.
-func replaced(l *lab) {
+func replaced(l *unprivilegedLab) {
 	short := func(p *topic) *topic { return p.write(2) }
 	// With fewer than min.insync.replicas, Kafka may elect the replica that has left the ISR.
 	elr := l.topic("eligible", 1, 2).set("min.insync.replicas", "2").write(2).must()
 	topics := l.build(shapes{"far": short, "kept": short, "near": func(p *topic) *topic { return p.write(8) }}, "", 1, 2)
-	l.Must(l.Node(2).Stop(l.Ctx))
+	l.StopNode(2)
 	l.Must(l.AwaitOutOfISR(l.Ctx, 2, names(topics)...))
 	// tiergate wants a saving of segment.bytes, which is at least 1 MiB from Kafka 4.1 on.
 	for _, p := range []*topic{topics["far"], topics["kept"]} {
-		p.set("segment.bytes", "1048576").set(l.segmentKey(), "1048576").do(l.settle).must()
+		p.set("segment.bytes", "1048576").set(l.SegmentKey(), "1048576").do(l.settle).must()
 		for range 8 {
 			l.Must(l.client.ProduceSync(l.Ctx, &kgo.Record{Topic: p.name, Value: make([]byte, 600_000)}).FirstErr())
 		}
@@ -274,11 +274,11 @@ func replaced(l *lab) {
 	if why, may := find(res.NotPrepared, elr.name).Reason, elr.mayElect(2); may != (why == "eligible_leader") {
 		l.T.Errorf("%s: got the reason %q; Kafka may elect it: %t", elr.name, why, may)
 	}
-	l.Must(l.Node(2).Start(l.Ctx))
+	l.StartNode(2)
 	topics["kept"].start, topics["near"].start = 0, 0
 	l.startsAt(2, res, topics)
 	for _, p := range topics {
-		p.set(l.segmentKey(), fmt.Sprint(segmentSize)).must()
+		p.set(l.SegmentKey(), fmt.Sprint(segmentSize)).must()
 	}
 	l.leadsRight(2, topics)
 	l.deleteAll(topics)
@@ -286,7 +286,7 @@ func replaced(l *lab) {
 }
 
 // changed: the logs change between the preparation and the start.
-func changed(l *lab) {
+func changed(l *unprivilegedLab) {
 	local := logs()["local"]
 	topics := l.build(shapes{"kept": local, "recent": local, "cut": local, "passed": local, "again": local, "moved": local}, "", 1, 2)
 	since := time.Now()
@@ -303,7 +303,7 @@ func changed(l *lab) {
 	topics["passed"].write(6).deleteLocally(15).must()
 	topics["again"] = topics["again"].delete().must().l.topic("again", 1).write(4).assign(1, 2).must()
 	topics["moved"].assign(1).must()
-	l.Must(l.Node(2).Start(l.Ctx))
+	l.StartNode(2)
 	l.startsAt(2, res, map[string]*topic{"kept": topics["kept"], "cut": topics["cut"], "recent": topics["recent"]})
 	topics["moved"].assign(1, 2).must()
 	l.leadsRight(2, topics)

@@ -28,7 +28,7 @@ import (
 func TestRestore(t *testing.T) {
 	stand.Tier(t, stand.CI)
 	l := launch(t, kafka.Kafka41, 3)
-	l.run("all replicas are lost", func(l *lab) { allLost(l, 2, 3) })
+	stand.Stage(l, "all replicas are lost", func(l *unprivilegedLab) { allLost(l, 2, 3) })
 }
 
 func TestRestoreVersions(t *testing.T) {
@@ -36,16 +36,16 @@ func TestRestoreVersions(t *testing.T) {
 	for _, version := range stand.Repeats(kafka.Kafka41, kafka.Kafka39, kafka.Kafka44) {
 		t.Run(version, func(t *testing.T) {
 			l := launch(t, version, 4)
-			l.run("all replicas are lost", func(l *lab) { allLost(l, 2, 3, 4) })
-			l.run("another replica is only down", onlyDown)
-			l.run("two histories", twoHistories)
-			l.run("Java clients", javaClients)
+			stand.Stage(l, "all replicas are lost", func(l *unprivilegedLab) { allLost(l, 2, 3, 4) })
+			stand.Stage(l, "another replica is only down", onlyDown)
+			stand.Stage(l, "two histories", twoHistories)
+			stand.Stage(l, "Java clients", javaClients)
 		})
 	}
 }
 
 // lose stops nodes in order, and wipes them.
-func (l *lab) lose(nodes ...int32) {
+func (l *unprivilegedLab) lose(nodes ...int32) {
 	for _, node := range nodes {
 		l.Must(l.WipeDisk(l.Ctx, node))
 	}
@@ -57,7 +57,7 @@ func uploadedPart(d cluster.Delivered, end int64) cluster.Delivered {
 	return cluster.Delivered{Uncommitted: slices.DeleteFunc(slices.Clone(d.Uncommitted), beyond), Committed: slices.DeleteFunc(slices.Clone(d.Committed), beyond)}
 }
 
-func (l *lab) delivers(p *topic, want cluster.Delivered) {
+func (l *unprivilegedLab) delivers(p *topic, want cluster.Delivered) {
 	l.T.Helper()
 	if got := p.reaches(codec.LatestTimestamp, p.start).must().read(); len(want.Uncommitted) == 0 || !reflect.DeepEqual(got, want) {
 		l.T.Errorf("%s delivers\n%v\nwant\n%v", p.name, got, want)
@@ -77,7 +77,7 @@ func (p *topic) beginCopy() *topic {
 	})
 }
 
-func allLost(l *lab, nodes ...int32) {
+func allLost(l *unprivilegedLab, nodes ...int32) {
 	all, local := logs(), logs()["local"]
 	delete(all, "aborted-last")
 	all["aborted-below"] = func(p *topic) *topic { return p.write(1).transaction(2, kgo.TryAbort).write(7).uploaded(10) }
@@ -179,7 +179,7 @@ func (p *topic) remoteCount(want int) *topic {
 }
 
 // onlyDown: node 2 is wiped, and node 3 returns with its disk.
-func onlyDown(l *lab) {
+func onlyDown(l *unprivilegedLab) {
 	for _, last := range []int32{3, 2} {
 		p := logs()["local"](l.topic(fmt.Sprint("down-", last), 2, 3)).must()
 		want := p.read()
@@ -189,14 +189,14 @@ func onlyDown(l *lab) {
 			l.T.Errorf("got %+v", got)
 		}
 		if last == 2 { // as the output says
-			l.Must(l.Node(3).Start(l.Ctx))
+			l.StartNode(3)
 			if out := l.startPrepare(2, "--restore").wait(2); !strings.Contains(out, "HAVE MORE RECORDS") {
 				l.T.Error("no warning")
 			}
 			p.electUncleanly(3).must()
 			l.prepare(2, 0, "--restore") // The run above has latched the disk.
 		} else {
-			l.Must(l.Node(3).Start(l.Ctx))
+			l.StartNode(3)
 			l.prepare(2, 0, "--restore")
 		}
 		l.Must(l.StartNodes(l.Ctx))
@@ -208,19 +208,19 @@ func onlyDown(l *lab) {
 }
 
 // twoHistories: an unclean election has lost the offsets 4 to 15, and their segments are still in remote storage.
-func twoHistories(l *lab) {
+func twoHistories(l *unprivilegedLab) {
 	p := l.topic("histories", 2, 3).write(4).must()
 	l.Must(cmp.Or(l.Node(3).Stop(l.Ctx), l.AwaitOutOfISR(l.Ctx, 3, p.name)))
 	p.write(12).uploaded(15).must()
 	l.Must(cmp.Or(l.Node(2).Stop(l.Ctx), l.Node(3).Start(l.Ctx)))
 	want := uploadedPart(p.electUncleanly(3).write(6).uploaded(9).remoteCount(7).must().read(), 9)
-	l.Must(l.Node(2).Wipe(l.Ctx))
+	l.WipeNode(2)
 	l.lose(3)
 	l.prepare(2, 2, "--restore", "--checked=2,3") // It waits for the last leader.
 	if got := find(l.prepare(3, 0, "--restore", "--checked=2,3").Restored, p.name); got.End != 9 {
 		l.T.Errorf("got %+v", got)
 	}
-	l.Must(l.Node(3).Start(l.Ctx))
+	l.StartNode(3)
 	l.prepare(2, 0, "--restore")
 	l.Must(l.StartNodes(l.Ctx))
 	l.delivers(p, want)
@@ -231,7 +231,7 @@ func twoHistories(l *lab) {
 }
 
 // javaClients run through the loss and the restore, without an error. The consumer gets every record that is written afterwards.
-func javaClients(l *lab) {
+func javaClients(l *unprivilegedLab) {
 	p := l.topic("java", 2).must()
 	source, err := filepath.Abs("testdata/Clients.java")
 	l.Must(err)
@@ -243,7 +243,7 @@ func javaClients(l *lab) {
 	p.uploaded(9).must()
 	l.lose(2)
 	end, before := find(l.prepare(2, 0, "--restore").Restored, p.name).End, len(clients.Output())
-	l.Must(l.Node(2).Start(l.Ctx))
+	l.StartNode(2)
 	p.reaches(codec.LatestTimestamp, end).must()
 	clients.awaitOutput(fmt.Sprintf("read %d ", end+60))
 	for offset, after := end, clients.Output()[before:]; offset < end+50; offset++ {

@@ -43,7 +43,7 @@ func TestSkipsThatWouldLoseRecords(t *testing.T) {
 					t.Errorf("%s has the reason %q, want %q", name, got, want)
 				}
 			}
-			l.Must(l.Node(2).Start(l.Ctx))
+			l.StartNode(2)
 			l.startsAt(2, res, prepared)
 
 			// A new leader raises the log start to the first remote segment, so Kafka alone loses the records in front of a gap too.
@@ -81,7 +81,7 @@ func TestSkipAfterAnUncleanElection(t *testing.T) {
 			l.Must(cmp.Or(l.Node(3).Stop(l.Ctx), l.AwaitOutOfISR(l.Ctx, 3, diverged.name, alone.name)))
 			both(func(p *topic) *topic { return p.write(3).uploaded(6) })
 			l.lose(2)
-			l.Must(l.Node(3).Start(l.Ctx))
+			l.StartNode(3)
 			both(func(p *topic) *topic { return p.electUncleanly(3).write(6).uploaded(9) })
 			l.Must(l.AwaitISR(l.Ctx, 3, codec.RemoteLogMetadata))
 
@@ -89,7 +89,7 @@ func TestSkipAfterAnUncleanElection(t *testing.T) {
 			if got := find(res.NotPrepared, diverged.name).Reason; got != "diverged_segment" {
 				t.Errorf("got the reason %q", got)
 			}
-			l.Must(l.Node(2).Start(l.Ctx))
+			l.StartNode(2)
 			l.startsAt(2, res, map[string]*topic{"": healthy})
 			l.leadsRight(2, map[string]*topic{"healthy": healthy, "diverged": diverged, "alone": alone})
 		})
@@ -97,7 +97,7 @@ func TestSkipAfterAnUncleanElection(t *testing.T) {
 }
 
 // expireMetadata deletes the first records of each partition of the metadata topic, as a limited retention does.
-func (l *lab) expireMetadata() {
+func (l *unprivilegedLab) expireMetadata() {
 	l.wide("alone-expired", 30, 1)
 	ends, err := l.Admin().ListEndOffsets(l.Ctx, codec.RemoteLogMetadata)
 	l.Must(cmp.Or(err, ends.Error()))

@@ -23,11 +23,11 @@ import (
 	"tiergate/test/kit/stand"
 )
 
-func wipedDisk(l *lab) { wiped(l, func() { l.Must(l.WipeDisk(l.Ctx, 2)) }, func() {}) }
+func wipedDisk(l *unprivilegedLab) { wiped(l, func() { l.Must(l.WipeDisk(l.Ctx, 2)) }, func() {}) }
 
 // secured gives the brokers an inter-broker listener with TLS and ACLs. tiergate has only the broker's file.
-func secured(protocol string) func(*lab, *kafka.Options) {
-	return func(l *lab, o *kafka.Options) {
+func secured(protocol string) func(*unprivilegedLab, *kafka.Options) {
+	return func(l *unprivilegedLab, o *kafka.Options) {
 		ca, err := authority.New("brokers")
 		l.Must(err)
 		pair, err := ca.Issue(authority.Leaf{Name: "broker", Hosts: []string{"127.0.0.1"}})
@@ -79,7 +79,7 @@ func TestBehindServe(t *testing.T) {
 }
 
 // aiven replaces the storage by Aiven's plug-in, with its file system backend and encryption.
-func aiven(l *lab, o *kafka.Options) {
+func aiven(l *unprivilegedLab, o *kafka.Options) {
 	jars := filepath.Join(l.dir, "aiven")
 	l.remote = filepath.Join(l.dir, "remote")
 	l.Must(cmp.Or(os.Mkdir(jars, 0o755), os.Mkdir(l.remote, 0o755)))
@@ -112,6 +112,6 @@ func aiven(l *lab, o *kafka.Options) {
 func TestAiven(t *testing.T) {
 	stand.Tier(t, stand.Release)
 	l := launch(t, kafka.Kafka41, 3, aiven)
-	l.run("wiped", wipedDisk)
-	l.run("all replicas are lost", func(l *lab) { allLost(l, 2, 3) })
+	stand.Stage(l, "wiped", wipedDisk)
+	stand.Stage(l, "all replicas are lost", func(l *unprivilegedLab) { allLost(l, 2, 3) })
 }

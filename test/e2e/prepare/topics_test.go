@@ -6,7 +6,6 @@ package prepare
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -28,29 +27,19 @@ import (
 	"tiergate/codec"
 	"tiergate/loadtest/rig/cluster"
 	"tiergate/loadtest/rig/kafka"
+	"tiergate/test/kit/stand"
 )
 
 // A segment holds three batches, each of one record.
 const segmentSize, recordSize = 4096, 1200
 
-// segmentKey is the topic config that may be below 1 MiB.
-func (l *lab) segmentKey() string {
-	if kafka.AtLeast(l.Node(1).Version(), 4, 1) {
-		return "internal.segment.bytes"
-	}
-	return "segment.bytes"
-}
-
-func (l *lab) configs() map[string]string {
-	return map[string]string{
-		"remote.storage.enable": "true", "retention.ms": "-1", "local.retention.ms": cluster.LongLocalRetention,
-		l.segmentKey(): strconv.Itoa(segmentSize), "segment.index.bytes": "4096",
-	}
+func (l *unprivilegedLab) configs() map[string]string {
+	return stand.TieredConfigs(stand.SegmentConfigs(l.SegmentKey(), segmentSize))
 }
 
 // topic has one partition. Its methods do nothing after an error, so that they can run beside others.
 type topic struct {
-	l        *lab
+	l        *unprivilegedLab
 	name     string
 	replicas []int32
 	end      int64
@@ -76,27 +65,22 @@ func (p *topic) must() *topic {
 	return p
 }
 
-func (l *lab) topic(name string, replicas ...int32) *topic {
+func (l *unprivilegedLab) topic(name string, replicas ...int32) *topic {
 	p := &topic{l: l, name: name, replicas: replicas}
 	return p.do(func() error { return l.CreateAssigned(l.Ctx, name, 1, replicas, l.configs()) })
 }
 
 func record(topic string, partition int32) *kgo.Record {
-	value := make([]byte, recordSize)
-	rand.Read(value)
-	return &kgo.Record{Topic: topic, Partition: partition, Value: value}
+	return stand.RandomRecord(topic, partition, recordSize)
 }
 
 func (p *topic) writeWith(client *kgo.Client, n int) error {
-	for range n {
-		written, err := client.ProduceSync(p.l.Ctx, record(p.name, 0)).First()
-		if err != nil {
-			return err
-		}
-		p.end = written.Offset + 1
+	end, err := p.l.Fill(client, p.name, n, recordSize)
+	if end > 0 {
+		p.end = end
 		p.elected = false
 	}
-	return nil
+	return err
 }
 
 // write uses a new producer: an earlier one may know a topic of that name, or records that are lost.
@@ -174,7 +158,7 @@ var serial atomic.Int64
 
 // settle waits until the running brokers have applied all changes. They do so in order, so a new topic shows that.
 // It takes two, because a broker that gets several changes at once applies the topics before the configs.
-func (l *lab) settle() error {
+func (l *unprivilegedLab) settle() error {
 	for _, n := range slices.Repeat(l.Brokers(), 2) {
 		if name := fmt.Sprint("alone-barrier-", serial.Add(1)); n.Running() {
 			if err := l.CreateAssigned(l.Ctx, name, 1, []int32{n.NodeID()}, nil); err != nil {
@@ -262,7 +246,7 @@ func (p *topic) localStart(node int32) int64 {
 // shapes build logs by the name of their topic.
 type shapes map[string]func(*topic) *topic
 
-func (l *lab) build(all shapes, prefix string, replicas ...int32) map[string]*topic {
+func (l *unprivilegedLab) build(all shapes, prefix string, replicas ...int32) map[string]*topic {
 	l.T.Helper()
 	topics := map[string]*topic{}
 	var mu sync.Mutex
@@ -289,13 +273,13 @@ func names(topics map[string]*topic) (all []string) {
 	return all
 }
 
-func (l *lab) deleteAll(topics map[string]*topic) {
+func (l *unprivilegedLab) deleteAll(topics map[string]*topic) {
 	_, err := l.Admin().DeleteTopics(l.Ctx, names(topics)...)
 	l.Must(cmp.Or(err, l.settle()))
 }
 
 // leadsRight is takesOver for a node whose replicas must become intact first.
-func (l *lab) leadsRight(node int32, topics map[string]*topic) {
+func (l *unprivilegedLab) leadsRight(node int32, topics map[string]*topic) {
 	l.T.Helper()
 	l.Must(l.AwaitISR(l.Ctx, node, names(topics)...))
 	l.intact(node, names(topics)...)
@@ -303,7 +287,7 @@ func (l *lab) leadsRight(node int32, topics map[string]*topic) {
 }
 
 // takesOver lets a node lead. It must deliver what the leader before it did, keep the remote segments, and upload.
-func (l *lab) takesOver(node int32, topics map[string]*topic) {
+func (l *unprivilegedLab) takesOver(node int32, topics map[string]*topic) {
 	l.T.Helper()
 	before, segments := map[string]cluster.Delivered{}, map[string][]string{}
 	for name, p := range topics {
@@ -325,7 +309,7 @@ func (l *lab) takesOver(node int32, topics map[string]*topic) {
 }
 
 // goesOn checks that the topics take writes, and upload them.
-func (l *lab) goesOn(topics map[string]*topic) {
+func (l *unprivilegedLab) goesOn(topics map[string]*topic) {
 	l.T.Helper()
 	var writers sync.WaitGroup
 	for _, p := range topics {
@@ -342,11 +326,9 @@ func (l *lab) goesOn(topics map[string]*topic) {
 
 // traffic writes with acks=all to a new topic on the replicas, until the result is called. That checks that every
 // acknowledged record is delivered.
-func (l *lab) traffic(name string, replicas ...int32) (stop func() *topic) {
+func (l *unprivilegedLab) traffic(name string, replicas ...int32) (stop func() *topic) {
 	p := l.topic(name, replicas...).write(10).uploaded(9).must()
-	client, err := l.Client(kgo.ProducerLinger(0))
-	l.Must(err)
-	l.T.Cleanup(client.Close)
+	client := l.Connect(kgo.ProducerLinger(0))
 	done, ended := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(ended)

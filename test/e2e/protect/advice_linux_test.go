@@ -120,7 +120,7 @@ func leadsWithAnEmptyDisk(m *machines) {
 	m.loseQuorumAndDataDisk()
 	m.format(twoDisks)
 	m.spawn(m.Node(2))
-	m.Must(m.Node(twoDisks).Start(m.Ctx))
+	m.StartNode(twoDisks)
 	if kept := m.kept(orders); kept >= fullLog {
 		m.T.Error("the fault costs none of the records that node 1 has")
 	}
@@ -138,7 +138,7 @@ func (m *machines) formEmptyCluster() {
 // prepareAsPod returns the termination message of a run that lets the broker start.
 func (m *machines) prepareAsPod(id int32) string {
 	file := filepath.Join(m.T.TempDir(), "message")
-	m.run(0, fmt.Sprintf("TIERGATE_POD=kafka-%d TIERGATE_NAMESPACE=kafka ", id)+m.prepareLine(id, "--protect", "--termination-log="+file))
+	m.WantExit(0, fmt.Sprintf("TIERGATE_POD=kafka-%d TIERGATE_NAMESPACE=kafka ", id)+m.prepareLine(id, "--protect", "--termination-log="+file))
 	message, err := os.ReadFile(file)
 	m.Must(err)
 	return string(message)
@@ -146,7 +146,7 @@ func (m *machines) prepareAsPod(id int32) string {
 
 func warnsOfAnEmptyCluster(m *machines) {
 	m.formEmptyCluster()
-	m.wants(m.run(2, m.prepareLine(1)), strangerWarning, "copy its metadata directory", "If wiped nodes have formed an empty cluster")
+	m.wants(m.WantExit(2, m.prepareLine(1)), strangerWarning, "copy its metadata directory", "If wiped nodes have formed an empty cluster")
 	if a := m.prepare(1, "--restore"); a.has("start") || a.exitCode != 2 {
 		m.T.Errorf("with --restore, got the steps %q and the exit code %d", a.verbs(), a.exitCode)
 	}
@@ -171,8 +171,8 @@ func warnsOfAnEmptyCluster(m *machines) {
 	m.wantAllRecords()
 
 	// The same disk gets no warning in its own cluster.
-	m.Must(m.Node(1).Stop(m.Ctx))
-	m.wants(m.run(0, m.prepareLine(1)), "Nothing to do")
+	m.StopNode(1)
+	m.wants(m.WantExit(0, m.prepareLine(1)), "Nothing to do")
 	m.wants(m.prepareAsPod(1), "OK: ")
 }
 
@@ -230,7 +230,7 @@ func undoesTheLatchOfAMigratedBroker(m *machines) {
 	m.powerOn()
 	m.createTiered(orders, nil, 2, 3)
 	m.loseQuorum()
-	m.wants(m.run(2, m.replicasLine()), "lost their quorum")
+	m.wants(m.WantExit(2, m.replicasLine()), "lost their quorum")
 
 	var undo []string
 	for _, id := range []int32{2, 3} {
@@ -246,13 +246,13 @@ func undoesTheLatchOfAMigratedBroker(m *machines) {
 	m.Must(err)
 	m.wants(string(text), "broker.id=2")
 	m.Must(os.WriteFile(meta, []byte(strings.Replace(string(text), "broker.id=2", "broker.id=21", 1)), 0o644))
-	m.wants(m.run(1, undo[0]), "NOT RUN: this is not the disk of node 2")
+	m.wants(m.WantExit(1, undo[0]), "NOT RUN: this is not the disk of node 2")
 	m.Must(os.WriteFile(meta, text, 0o644))
-	m.wants(m.run(1, stand.ShellLine("kafka-server-start.sh", m.Node(2).PropertiesPath())), "TIERGATE_RESTORE_IS_NOT_FINISHED")
+	m.wants(m.WantExit(1, stand.ShellLine("kafka-server-start.sh", m.Node(2).PropertiesPath())), "TIERGATE_RESTORE_IS_NOT_FINISHED")
 
 	// After the undo, the start is that of Kafka alone.
 	for _, command := range undo {
-		m.run(0, command)
+		m.WantExit(0, command)
 	}
 	m.start(2, 3)
 	m.awaitFullISRs()
@@ -280,7 +280,7 @@ func (m *machines) awaitReplicas(code int, text string, flags ...string) (output
 
 func (m *machines) awaitAssignment(name string, replicas ...int32) {
 	m.T.Helper()
-	m.awaitMetadata(fmt.Sprint("the replicas ", replicas), func(resp *kmsg.MetadataResponse) error {
+	m.AwaitMetadata(m.runningNodes(), fmt.Sprint("the replicas ", replicas), func(resp *kmsg.MetadataResponse) error {
 		i := slices.IndexFunc(resp.Topics, func(t kmsg.MetadataResponseTopic) bool { return *t.Topic == name })
 		if got := resp.Topics[i].Partitions[0].Replicas; !slices.Equal(got, replicas) {
 			return fmt.Errorf("they are %v", got)
@@ -303,7 +303,7 @@ func saysWhichStepsRunOnce(m *machines) {
 		})
 	}
 	m.awaitReplicas(0, "intact")
-	m.Must(m.Node(2).Stop(m.Ctx))
+	m.StopNode(2)
 	for _, name := range []string{orders, unrepaired} {
 		m.Must(os.Truncate(filepath.Join(m.Node(2).DataDir(), name+"-0", "leader-epoch-checkpoint"), 0))
 	}
@@ -318,7 +318,7 @@ func saysWhichStepsRunOnce(m *machines) {
 	isOnce := func(s stand.Step) bool { return strings.Contains(s.Text, "ONLY ONCE") }
 	for _, s := range slices.DeleteFunc(slices.Clone(steps), isOnce) {
 		if s.Command != "" {
-			m.try(s.Command)
+			m.Try(s.Command)
 			m.awaitAssignment(orders, 1, 2)
 		}
 	}
@@ -349,13 +349,13 @@ func namesInternalTopicsWithoutALeader(m *machines) {
 	m.Await("the commit", func(ctx context.Context) error { return m.Admin().CommitAllOffsets(ctx, group, committed) })
 	m.awaitReplicas(0, "2 intact")
 
-	m.Must(m.Node(2).Stop(m.Ctx))
+	m.StopNode(2)
 	m.awaitFenced()
-	unavailable := m.run(0, stand.ShellLine("kafka-topics.sh", "--bootstrap-server", m.Node(1).Address(), "--describe", "--unavailable-partitions"))
+	unavailable := m.WantExit(0, stand.ShellLine("kafka-topics.sh", "--bootstrap-server", m.Node(1).Address(), "--describe", "--unavailable-partitions"))
 	if got := strings.Count(unavailable, offsets); got != 3 {
 		m.T.Errorf("Kafka lists %d partitions without a leader, want 3", got)
 	}
-	m.wants(m.run(2, m.replicasLine()), "2 intact", "no leader for 3 partitions", offsets+"-0", "Start the brokers that still have")
+	m.wants(m.WantExit(2, m.replicasLine()), "2 intact", "no leader for 3 partitions", offsets+"-0", "Start the brokers that still have")
 
 	m.start(2)
 	m.awaitReplicas(0, "2 intact")

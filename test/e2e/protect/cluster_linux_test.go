@@ -41,10 +41,9 @@ const (
 	gracePeriod = 30 * time.Second
 )
 
-// lab is a set of real brokers that can return to a stopped state. Its methods fail the test on an error.
-type lab struct {
-	*cluster.Cluster
-	stand.Base
+// snapshotLab is a set of real brokers that can return to one of several stopped states.
+type snapshotLab struct {
+	stand.Lab
 	layout layout
 	dir    string
 	// history has the records that each topic had before any fault.
@@ -54,8 +53,8 @@ type lab struct {
 }
 
 // launch starts the nodes, writes the history, and leaves all nodes stopped. The cluster lasts as long as parent.
-func launch(parent, t *testing.T, version string, l layout) *lab {
-	c := &lab{Base: stand.NewBase(parent), layout: l, dir: parent.TempDir()}
+func launch(parent, t *testing.T, version string, l layout) *snapshotLab {
+	c := &snapshotLab{Lab: stand.NewLab(parent), layout: l, dir: parent.TempDir()}
 	c.T = t
 	began := time.Now()
 	var err error
@@ -71,7 +70,7 @@ func launch(parent, t *testing.T, version string, l layout) *lab {
 	return c
 }
 
-func (c *lab) options(version string) kafka.Options {
+func (c *snapshotLab) options(version string) kafka.Options {
 	o := kafka.Options{Version: version, TieredStorage: kafka.TieredStorageOn, Dir: c.dir, JVM: stand.QuietJava()}
 	o.Properties = map[string]string{
 		"inter.broker.listener.name":                               interBroker,
@@ -110,7 +109,7 @@ func (c *lab) options(version string) kafka.Options {
 	return o
 }
 
-func (c *lab) tlsProperties() map[string]string {
+func (c *snapshotLab) tlsProperties() map[string]string {
 	ca, err := authority.New("brokers")
 	c.Must(err)
 	issued, err := ca.Issue(authority.Leaf{Name: "broker", Hosts: []string{"localhost"}})
@@ -138,7 +137,7 @@ const (
 )
 
 // saveFirstStates saves the states that need no further start of the nodes.
-func (c *lab) saveFirstStates() {
+func (c *snapshotLab) saveFirstStates() {
 	// The files of a frozen process are those that a kill would leave.
 	c.signal(syscall.SIGSTOP, c.Nodes()...)
 	c.save(allKilled)
@@ -154,7 +153,7 @@ func (c *lab) saveFirstStates() {
 	c.save(formatted)
 }
 
-func (c *lab) shutDown() {
+func (c *snapshotLab) shutDown() {
 	switch c.layout {
 	case combined:
 		var stopping sync.WaitGroup
@@ -164,16 +163,16 @@ func (c *lab) shutDown() {
 		stopping.Wait()
 	case separate:
 		for _, id := range []int32{3, 2, 1, controller} {
-			c.Must(c.Node(id).Stop(c.Ctx))
+			c.StopNode(id)
 		}
 	case pair:
-		c.Must(c.Node(1).Stop(c.Ctx))
-		c.Must(c.Node(2).Stop(c.Ctx))
+		c.StopNode(1)
+		c.StopNode(2)
 	}
 }
 
 // terminate stops a node as Kubernetes does. A node that has lost the quorum cannot finish its shutdown.
-func (c *lab) terminate(n *kafka.Node) {
+func (c *snapshotLab) terminate(n *kafka.Node) {
 	ctx, cancel := context.WithTimeout(c.Ctx, gracePeriod)
 	defer cancel()
 	if n.Stop(ctx) != nil {
@@ -182,7 +181,7 @@ func (c *lab) terminate(n *kafka.Node) {
 }
 
 // saveFencedInTurn makes that state, unless an earlier scene has made it.
-func (c *lab) saveFencedInTurn() {
+func (c *snapshotLab) saveFencedInTurn() {
 	if _, err := os.Stat(string(c.snapshot(fencedInTurn))); err == nil {
 		return
 	}
@@ -196,42 +195,42 @@ func (c *lab) saveFencedInTurn() {
 	c.save(fencedInTurn)
 }
 
-func (c *lab) snapshot(s state) stand.Snapshot {
+func (c *snapshotLab) snapshot(s state) stand.Snapshot {
 	return stand.Snapshot(filepath.Join(c.dir, string(s)))
 }
 
-func (c *lab) save(s state) { c.Save(c.Kafka(), c.snapshot(s)) }
+func (c *snapshotLab) save(s state) { c.Save(c.snapshot(s)) }
 
 // rewind kills all nodes, and puts a state back.
-func (c *lab) rewind(s state) {
-	c.Rewind(c.Kafka(), c.snapshot(s))
+func (c *snapshotLab) rewind(s state) {
+	c.Rewind(c.snapshot(s))
 	for _, n := range c.Nodes() {
 		c.Must(os.Truncate(n.LogPath(), 0))
 	}
 }
 
 // resume returns to the running cluster before any fault.
-func (c *lab) resume() {
+func (c *snapshotLab) resume() {
 	c.rewind(shutDown)
 	c.Must(c.StartNodes(c.Ctx))
 	c.awaitInSync()
 }
 
-func (c *lab) replaceVolumes(ids ...int32) {
+func (c *snapshotLab) replaceVolumes(ids ...int32) {
 	for _, id := range ids {
 		c.Must(os.RemoveAll(c.Node(id).DataDir()))
 		c.Must(os.Mkdir(c.Node(id).DataDir(), 0o755))
 	}
 }
 
-func (c *lab) signal(signal syscall.Signal, nodes ...*kafka.Node) {
+func (c *snapshotLab) signal(signal syscall.Signal, nodes ...*kafka.Node) {
 	c.Must(cluster.Signal(signal, nodes...))
 }
 
-func (c *lab) killAll() { cluster.Kill(c.Nodes()...) }
+func (c *snapshotLab) killAll() { cluster.Kill(c.Nodes()...) }
 
 // spawn starts a node without the wait of Node.Start, which would also request elections.
-func (c *lab) spawn(n *kafka.Node) {
+func (c *snapshotLab) spawn(n *kafka.Node) {
 	ended, cancel := context.WithCancel(c.Ctx)
 	cancel()
 	if err := n.Start(ended); !n.Running() {

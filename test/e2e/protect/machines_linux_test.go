@@ -33,14 +33,14 @@ const (
 
 // machines are three nodes of a static quorum that are brokers and controllers. An operator starts and stops them.
 type machines struct {
-	*lab
+	*snapshotLab
 	// acknowledged has the records of each topic before the fault.
 	acknowledged map[string][]cluster.Record
 }
 
 // launchMachines saves the state after a power loss, and leaves the nodes stopped.
 func launchMachines(t *testing.T) *machines {
-	m := &machines{lab: &lab{Base: stand.NewBase(t), layout: combined, dir: t.TempDir()}, acknowledged: map[string][]cluster.Record{}}
+	m := &machines{snapshotLab: &snapshotLab{Lab: stand.NewLab(t), layout: combined, dir: t.TempDir()}, acknowledged: map[string][]cluster.Record{}}
 	o := m.options(kafka.Kafka41)
 	maps.Copy(o.Properties, map[string]string{
 		// On a busy machine, Kafka's tools need more than the default of 9 s for a change that must precede the fencing.
@@ -51,10 +51,7 @@ func launchMachines(t *testing.T) *machines {
 		"replica.fetch.max.bytes":               "1",
 	})
 	o.Nodes[twoDisks-1].Properties = map[string]string{"metadata.log.dir": m.metadataDisk()}
-	var err error
-	m.Cluster, err = cluster.Launch(m.Ctx, o)
-	m.Must(err)
-	t.Cleanup(m.Close)
+	m.LaunchBrokers(o)
 	defer m.killAll()
 
 	m.installCommands()
@@ -72,7 +69,7 @@ func (m *machines) metadataDisk() string { return filepath.Join(m.dir, "metadata
 // play runs a subtest that begins after the power loss, with all nodes stopped.
 func (m *machines) play(name string, scene func(*machines)) {
 	parent := m.T
-	parent.Run(name, func(t *testing.T) {
+	m.Run(name, func(t *testing.T) {
 		m.T = t
 		defer func() { m.T = parent }()
 		defer m.killAll()
@@ -148,33 +145,13 @@ func (m *machines) replaceAllDisks(ids ...int32) {
 func (m *machines) format(ids ...int32) {
 	for _, id := range ids {
 		file := m.Node(id).PropertiesPath()
-		m.run(0, stand.ShellLine("kafka-storage.sh", "format", "--ignore-formatted", "--cluster-id", m.ClusterID(), "--config", file))
+		m.WantExit(0, stand.ShellLine("kafka-storage.sh", "format", "--ignore-formatted", "--cluster-id", m.ClusterID(), "--config", file))
 	}
-}
-
-// run returns the output of a command, which must end with that exit code.
-func (m *machines) run(code int, line string) string {
-	m.T.Helper()
-	result := m.try(line)
-	if result.ExitCode != code {
-		m.T.Fatalf("the exit code is %d, want %d", result.ExitCode, code)
-	}
-	return result.Stderr + result.Stdout
-}
-
-func (m *machines) try(line string) kafka.Result {
-	m.T.Helper()
-	result := m.Shell(line)
-	m.T.Logf("$ %s\n%s%s", line, result.Stderr, result.Stdout)
-	return result
 }
 
 // createTiered creates a topic of fullLog records, and waits for their upload.
 func (m *machines) createTiered(name string, overrides map[string]string, replicas ...int32) {
-	configs := map[string]string{
-		"remote.storage.enable": "true", "segment.bytes": "1048576", "retention.ms": "-1", "local.retention.ms": cluster.LongLocalRetention,
-	}
-	maps.Copy(configs, overrides)
+	configs := stand.TieredConfigs(segmentSize, overrides)
 	m.Must(m.CreateAssigned(m.Ctx, name, 1, replicas, configs))
 	client := m.producer()
 	defer client.Close()
@@ -186,7 +163,7 @@ func (m *machines) createTiered(name string, overrides map[string]string, replic
 // letNode1Lag leaves node 1 running, but out of the ISR of a topic that node 3 leads. Node 1 has all uploaded records, and
 // lacks some acknowledged ones. It catches up after endLag.
 func (m *machines) letNode1Lag(name string) {
-	m.Must(m.Node(1).Stop(m.Ctx))
+	m.StopNode(1)
 	m.Must(m.AwaitOutOfISR(m.Ctx, 1, name))
 	m.Must(cluster.SetBrokerConfig(m.Ctx, m.Admin(), "leader.replication.throttled.rate", "1", 3))
 	m.Must(m.AlterTopicConfigs(m.Ctx, name, map[string]string{throttledReplicas: "*"}))
@@ -233,38 +210,15 @@ func (m *machines) runningNodes() []*kafka.Node {
 	return slices.DeleteFunc(slices.Clone(m.Nodes()), func(n *kafka.Node) bool { return !n.Running() })
 }
 
-// awaitMetadata waits until the view of every running broker meets a condition.
-func (m *machines) awaitMetadata(what string, condition func(*kmsg.MetadataResponse) error) {
-	m.T.Helper()
-	for _, n := range m.runningNodes() {
-		m.Await(what, func(ctx context.Context) error {
-			resp, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, cluster.AtVersion(cluster.Address(n.Address()), 9))
-			if err != nil {
-				return err
-			}
-			return condition(resp)
-		})
-	}
-}
-
 func (m *machines) awaitFullISRs() {
 	m.T.Helper()
-	m.awaitMetadata("all replicas in sync", func(resp *kmsg.MetadataResponse) error {
-		for _, t := range resp.Topics {
-			for _, p := range t.Partitions {
-				if len(p.ISR) < len(p.Replicas) {
-					return fmt.Errorf("%s has the leader %d and the ISR %v", *t.Topic, p.Leader, p.ISR)
-				}
-			}
-		}
-		return nil
-	})
+	m.AwaitFullISRs(m.runningNodes())
 }
 
 // awaitFenced waits until the broker lists have only nodes that run as brokers.
 func (m *machines) awaitFenced() {
 	m.T.Helper()
-	m.awaitMetadata("the stopped brokers to be fenced", func(resp *kmsg.MetadataResponse) error {
+	m.AwaitMetadata(m.runningNodes(), "the stopped brokers to be fenced", func(resp *kmsg.MetadataResponse) error {
 		for _, b := range resp.Brokers {
 			if !m.Node(b.NodeID).Running() {
 				return fmt.Errorf("node %d is still listed", b.NodeID)

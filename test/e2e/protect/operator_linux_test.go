@@ -30,7 +30,7 @@ done
 // annotations are those that the chart passes to the init container.
 var annotations = []string{"restore", "discard-local", "accept-loss", "checked", "elect"}
 
-func (c *lab) installCommands() {
+func (c *snapshotLab) installCommands() {
 	c.InstallCommands(c.Jars(), filepath.Join(c.dir, "bin"))
 	c.Must(os.WriteFile(filepath.Join(c.Commands, "kubectl"), []byte(kubectl), 0o755))
 }

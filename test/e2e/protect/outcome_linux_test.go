@@ -138,7 +138,7 @@ func (r *run) observe(first *writes) {
 
 	// A read from remote storage needs the metadata topic, whose last leader is the broker that stays down.
 	if r.scene.staysDown != 0 {
-		r.Must(r.Node(r.scene.staysDown).Start(r.Ctx))
+		r.StartNode(r.scene.staysDown)
 	}
 	r.readTopics()
 }

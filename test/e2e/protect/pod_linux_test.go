@@ -118,7 +118,7 @@ func (r *run) startTiergate(p *pod) {
 
 // servers returns the inter-broker listeners. With TLS it has names that the certificate lacks too, like the list that
 // the chart gives to Bitnami's pods.
-func (c *lab) servers() string {
+func (c *snapshotLab) servers() string {
 	var names, addresses []string
 	for _, n := range c.Brokers() {
 		address := n.ListenerAddress(interBroker)

@@ -50,7 +50,7 @@ func playAll(t *testing.T, version string, scenes []scene) {
 
 // playLayout launches the cluster when the first scene needs it.
 func playLayout(parent *testing.T, version string, l layout, scenes []scene) {
-	var c *lab
+	var c *snapshotLab
 	for _, sc := range scenes {
 		if sc.layout != l || !stand.Includes(stand.Release) && !sc.always {
 			continue
@@ -66,7 +66,7 @@ func playLayout(parent *testing.T, version string, l layout, scenes []scene) {
 	}
 }
 
-func (c *lab) judge(sc scene) {
+func (c *snapshotLab) judge(sc scene) {
 	got := c.play(sc, protected)
 	result := got.String()
 

@@ -49,7 +49,7 @@ func TestDynamicQuorum(t *testing.T) {
 		first, second, third := q.nodes[0], q.nodes[1], q.nodes[2]
 
 		// The only node of a new cluster has nobody to wait for.
-		q.run(0, stand.ShellLine("tiergate", "prepare", first.file(), "-b", first.brokers, "--protect", "--wait=1h"))
+		q.WantExit(0, stand.ShellLine("tiergate", "prepare", first.file(), "-b", first.brokers, "--protect", "--wait=1h"))
 		q.format(first, "--standalone")
 		q.start(first)
 		q.follow(second, q.prepare(0, second))
@@ -128,7 +128,7 @@ func (q *quorum) prepare(code int, m *member, flags ...string) string {
 		}
 	}
 	words := []string{"tiergate", "prepare", m.file(), "-b", strings.Join(servers, ","), "--min-saving=1"}
-	return q.run(code, stand.ShellLine(append(words, flags...)...))
+	return q.WantExit(code, stand.ShellLine(append(words, flags...)...))
 }
 
 // follow does the printed steps, and nothing else.
@@ -156,7 +156,7 @@ func (q *quorum) follow(m *member, output string) {
 			}
 		default:
 			for _, command := range commands {
-				q.run(0, strings.TrimSpace(command))
+				q.WantExit(0, strings.TrimSpace(command))
 			}
 		}
 	}
@@ -291,7 +291,7 @@ func (q *quorum) prepareNewBroker(code int, changes map[string]string, flags ...
 	q.T.Helper()
 	file := filepath.Join(q.dir, "new-broker.properties")
 	q.writeProperties(file, q.newBroker(changes))
-	return q.run(code, stand.ShellLine(append([]string{"tiergate", "prepare", file}, flags...)...))
+	return q.WantExit(code, stand.ShellLine(append([]string{"tiergate", "prepare", file}, flags...)...))
 }
 
 // findsTheLeaderOfANewCluster gives a broker one of two voters as its only bootstrap server. One of them is a follower.
@@ -330,7 +330,7 @@ func (q *quorum) holdsBitnamisImage() {
 		}
 	}
 	words = append(words, "tiergate", "prepare", "--image=bitnami", "-b", nowhere, "--protect", "--wait=0s")
-	q.wants(q.run(2, stand.ShellLine(words...)), "its disk is new, but the cluster is not")
+	q.wants(q.WantExit(2, stand.ShellLine(words...)), "its disk is new, but the cluster is not")
 }
 
 // keepsAVoterThatKeepsItsID formats as a start script with --initial-controllers does, in place of the printed format.
@@ -347,9 +347,9 @@ func (q *quorum) keepsAVoterThatKeepsItsID() {
 	meta := filepath.Join(m.dataDir(), "meta.properties")
 	for _, command := range guarded {
 		q.Must(os.Rename(meta, meta+".away"))
-		q.wants(q.run(1, command[1]), "NOT RUN")
+		q.wants(q.WantExit(1, command[1]), "NOT RUN")
 		q.Must(os.Rename(meta+".away", meta))
-		q.run(0, command[1])
+		q.WantExit(0, command[1])
 		q.awaitVoters(q.nodes...)
 	}
 	q.awaitInSync()

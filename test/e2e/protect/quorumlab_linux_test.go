@@ -187,19 +187,8 @@ func (q *quorum) writeFiles() {
 	}
 }
 
-// run returns the output of a command, which must end with that exit code.
-func (q *quorum) run(code int, line string) string {
-	q.T.Helper()
-	result := q.Shell(line)
-	q.T.Logf("$ %s\n%s%s", line, result.Stderr, result.Stdout)
-	if result.ExitCode != code {
-		q.T.Fatalf("the exit code is %d, want %d", result.ExitCode, code)
-	}
-	return result.Stderr + result.Stdout
-}
-
 func (q *quorum) format(m *member, flag string) {
-	q.run(0, stand.ShellLine("kafka-storage.sh", "format", "--cluster-id", quorumClusterID, "--config", m.file(), flag))
+	q.WantExit(0, stand.ShellLine("kafka-storage.sh", "format", "--cluster-id", quorumClusterID, "--config", m.file(), flag))
 }
 
 func (q *quorum) spawn(m *member) {

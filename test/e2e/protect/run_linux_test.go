@@ -33,7 +33,7 @@ const (
 
 // run is one fault, and the return of the brokers.
 type run struct {
-	*lab
+	*snapshotLab
 	scene scene
 	mode  mode
 	pods  []*pod
@@ -48,9 +48,9 @@ type run struct {
 	outcome        outcome
 }
 
-func (c *lab) play(sc scene, m mode) outcome {
+func (c *snapshotLab) play(sc scene, m mode) outcome {
 	defer c.killAll()
-	r := &run{lab: c, scene: sc, mode: m, podsDir: c.T.TempDir(), acknowledged: maps.Clone(c.history)}
+	r := &run{snapshotLab: c, scene: sc, mode: m, podsDir: c.T.TempDir(), acknowledged: maps.Clone(c.history)}
 	sc.fault(r)
 	c.replaceVolumes(sc.newVolumes...)
 
@@ -64,7 +64,7 @@ func (c *lab) play(sc scene, m mode) outcome {
 }
 
 func (r *run) topics() []topic {
-	return slices.DeleteFunc(r.lab.topics(), func(t topic) bool { return slices.Contains(r.deleted, t.name) })
+	return slices.DeleteFunc(r.snapshotLab.topics(), func(t topic) bool { return slices.Contains(r.deleted, t.name) })
 }
 
 func (r *run) logf(format string, args ...any) {

@@ -95,7 +95,7 @@ func crash(ids ...int32) func(*run) {
 func cleanStop(r *run) {
 	r.rewind(shutDown)
 	if r.layout == separate {
-		r.Must(r.Node(controller).Start(r.Ctx))
+		r.StartNode(controller)
 	}
 }
 
@@ -111,7 +111,7 @@ func powerLoss(r *run) {
 func fenceInTurn(r *run) {
 	r.saveFencedInTurn()
 	r.rewind(fencedInTurn)
-	r.Must(r.Node(controller).Start(r.Ctx))
+	r.StartNode(controller)
 }
 
 // fenceWithoutLastReplicas deletes the topics of which node 1 had the last replica.

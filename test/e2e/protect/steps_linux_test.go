@@ -17,17 +17,9 @@ import (
 	"tiergate/test/kit/stand"
 )
 
-// step is a step of `tiergate prepare --json`.
-type step struct {
-	Do, Text, Command string
-	Nodes             []int32
-	Flags             []string
-}
-
 // advice is the result of `tiergate prepare --json`.
 type advice struct {
-	Next []step
-	Undo *step
+	stand.PrepareResult
 	// exitCode is that of the run.
 	exitCode int
 }
@@ -41,7 +33,7 @@ func (a advice) verbs() string {
 }
 
 func (a advice) has(verb string) bool {
-	return slices.ContainsFunc(a.Next, func(s step) bool { return s.Do == verb })
+	return slices.ContainsFunc(a.Next, func(s stand.Step) bool { return s.Do == verb })
 }
 
 // prepareLine has a short --wait, because the tests themselves wait for the cluster to notice a stop.
@@ -58,7 +50,7 @@ func (m *machines) prepareLine(id int32, flags ...string) string {
 
 func (m *machines) prepare(id int32, flags ...string) advice {
 	m.T.Helper()
-	result := m.try(m.prepareLine(id, slices.Concat(flags, []string{"--json"})...))
+	result := m.Try(m.prepareLine(id, slices.Concat(flags, []string{"--json"})...))
 	a := advice{exitCode: result.ExitCode}
 	m.DecodeResult(result.Stdout, &a)
 	return a
@@ -110,7 +102,7 @@ func (o *operator) bringBack(id int32) {
 }
 
 // do does a step that the run on a node has printed.
-func (o *operator) do(node int32, s step) {
+func (o *operator) do(node int32, s stand.Step) {
 	switch {
 	case s.Do == "again":
 	case s.Do == "fix" && strings.Contains(s.Text, "IF A STOPPED CONTROLLER STILL HAS ITS DISK"):
@@ -124,7 +116,7 @@ func (o *operator) do(node int32, s step) {
 		o.awaitFenced()
 	case s.Do == "prepare":
 		for _, id := range s.Nodes {
-			o.try(o.prepareLine(id, s.Flags...))
+			o.Try(o.prepareLine(id, s.Flags...))
 		}
 	case s.Do == "controller":
 		o.startController(s.Command)
@@ -158,8 +150,8 @@ func (o *operator) runCommandsOfOthers(node int32) {
 }
 
 // runUnlessTimedOut returns an error only if the step allows the command to be repeated.
-func (o *operator) runUnlessTimedOut(s step) error {
-	result := o.try(s.Command)
+func (o *operator) runUnlessTimedOut(s stand.Step) error {
+	result := o.Try(s.Command)
 	mayRepeat := strings.Contains(s.Text, "times out, repeat it") && strings.Contains(result.Stderr, "TimeoutException")
 	if result.ExitCode != 0 && !mayRepeat {
 		o.T.Fatalf("the exit code is %d", result.ExitCode)
@@ -211,7 +203,7 @@ func (o *operator) finish() {
 	}
 	o.awaitFullISRs()
 	for _, command := range slices.DeleteFunc(o.afterwards, isCheck) {
-		o.run(0, command)
+		o.WantExit(0, command)
 	}
 }
 

@@ -6,7 +6,6 @@ package protect
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -16,6 +15,7 @@ import (
 	"tiergate/codec"
 	"tiergate/loadtest/rig/cluster"
 	"tiergate/loadtest/rig/kafka"
+	"tiergate/test/kit/stand"
 )
 
 // A segment has three records. So a tiered topic with fullLog records has two segments in remote storage.
@@ -24,6 +24,8 @@ const (
 	fullLog     = 8
 	remoteEnd   = 6
 )
+
+var segmentSize = map[string]string{"segment.bytes": "1048576"}
 
 // The scenes refer to these topics.
 const (
@@ -49,7 +51,7 @@ func (t topic) isUploaded() bool {
 	return t.records == fullLog && t.configs["remote.storage.enable"] != "false"
 }
 
-func (c *lab) topics() []topic {
+func (c *snapshotLab) topics() []topic {
 	trimmed := map[string]string{"local.retention.bytes": "1"}
 	if c.layout == pair {
 		return []topic{
@@ -76,7 +78,7 @@ func (c *lab) topics() []topic {
 }
 
 // eachTopic calls f for all topics at the same time.
-func (c *lab) eachTopic(f func(topic) error) error {
+func (c *snapshotLab) eachTopic(f func(topic) error) error {
 	var calls errgroup.Group
 	for _, t := range c.topics() {
 		calls.Go(func() error { return f(t) })
@@ -84,14 +86,11 @@ func (c *lab) eachTopic(f func(topic) error) error {
 	return calls.Wait()
 }
 
-func (c *lab) writeHistory() {
+func (c *snapshotLab) writeHistory() {
 	client := c.producer()
 	defer client.Close()
 	c.Must(c.eachTopic(func(t topic) error {
-		configs := map[string]string{
-			"remote.storage.enable": "true", "segment.bytes": "1048576", "retention.ms": "-1", "local.retention.ms": cluster.LongLocalRetention,
-		}
-		maps.Copy(configs, t.configs)
+		configs := stand.TieredConfigs(segmentSize, t.configs)
 		if err := c.CreateAssigned(c.Ctx, t.name, 1, t.replicas, configs); err != nil {
 			return err
 		}
@@ -108,7 +107,7 @@ func (c *lab) writeHistory() {
 	c.awaitInSync()
 }
 
-func (c *lab) producer(options ...kgo.Opt) *kgo.Client {
+func (c *snapshotLab) producer(options ...kgo.Opt) *kgo.Client {
 	backoff := kgo.RetryBackoffFn(func(int) time.Duration { return tick })
 	client, err := c.Client(append(options, backoff, kgo.MetadataMinAge(2*tick), kgo.DisableIdempotentWrite())...)
 	c.Must(err)
@@ -116,7 +115,7 @@ func (c *lab) producer(options ...kgo.Opt) *kgo.Client {
 }
 
 // fill writes large records, each in a batch of its own.
-func (c *lab) fill(client *kgo.Client, name string, records int) error {
+func (c *snapshotLab) fill(client *kgo.Client, name string, records int) error {
 	ctx, cancel := context.WithTimeout(c.Ctx, kafka.WaitTimeout)
 	defer cancel()
 	for i := range records {
@@ -128,13 +127,11 @@ func (c *lab) fill(client *kgo.Client, name string, records int) error {
 	return nil
 }
 
-func (c *lab) read(name string) []cluster.Record {
-	records, err := c.Read(c.Ctx, name, 0, cluster.ReadUncommitted)
-	c.Must(err)
-	return records
+func (c *snapshotLab) read(name string) []cluster.Record {
+	return c.Records(name, cluster.ReadUncommitted)
 }
 
-func (c *lab) awaitUpload(name string) {
+func (c *snapshotLab) awaitUpload(name string) {
 	c.Must(cluster.Poll(c.Ctx, "the upload of "+name, func(ctx context.Context) error {
 		found, err := c.ListOffsets(ctx, []string{name}, []int32{0}, codec.LatestTieredTimestamp)
 		if last := found[name][0].Offset; err == nil && last < remoteEnd-1 {
@@ -144,7 +141,7 @@ func (c *lab) awaitUpload(name string) {
 	}))
 }
 
-func (c *lab) awaitInSync() {
+func (c *snapshotLab) awaitInSync() {
 	c.Must(cluster.Poll(c.Ctx, "all replicas in sync", func(ctx context.Context) error {
 		if behind := c.notInSync(ctx); len(behind) > 0 {
 			time.Sleep(tick) //nolint:forbidigo // Faster polling would take CPU time from the brokers.
@@ -155,7 +152,7 @@ func (c *lab) awaitInSync() {
 }
 
 // notInSync returns the topics whose ISR is not full, or whose first replica does not lead.
-func (c *lab) notInSync(ctx context.Context) (names []string) {
+func (c *snapshotLab) notInSync(ctx context.Context) (names []string) {
 	known, _ := c.Admin().ListTopicsWithInternal(ctx) // After an error, no topic has a first replica.
 	for _, t := range append(c.topics(), topic{name: codec.RemoteLogMetadata}) {
 		if p := known[t.name].Partitions[0]; len(p.ISR) < len(p.Replicas) || slices.Index(p.Replicas, p.Leader) != 0 {

@@ -32,20 +32,20 @@ func TestFaults(t *testing.T) {
 			after = -rand.N(30 * time.Millisecond).Round(time.Millisecond)
 		}
 		signal := signals[i%len(signals)]
-		l.run(fmt.Sprint(signal, " ", after), func(l *lab) { fault(l, fmt.Sprint("fault", i), signal, after) })
+		l.run(fmt.Sprint(signal, " ", after), func(l *namespaceLab) { fault(l, fmt.Sprint("fault", i), signal, after) })
 	}
 	l.run("Ctrl-C while remote storage is unreadable", stoppedUnreadable)
 }
 
 // fault sends a signal some time after the reassignment or, if that time is not positive,
 // after the broker has dropped its first log.
-func fault(l *lab, name string, signal syscall.Signal, after time.Duration) {
+func fault(l *namespaceLab, name string, signal syscall.Signal, after time.Duration) {
 	moved := topics(name, 1, 2)
 	stop := l.fill(moved...)
 	pending := l.pending(moved[1])
 	p := l.redirected()
 	l.limit(slow)
-	l.Must(l.Reassign(l.Ctx, []int32{l.node}, moved...))
+	l.Must(l.rig.Reassign(l.Ctx, []int32{l.node}, moved...))
 	if after <= 0 {
 		l.awaitDrop(pending)
 	}
@@ -75,7 +75,7 @@ func fault(l *lab, name string, signal syscall.Signal, after time.Duration) {
 }
 
 // awaitDrop returns as soon as a replica begins where the upload ends.
-func (l *lab) awaitDrop(pending map[string][]int64) {
+func (l *namespaceLab) awaitDrop(pending map[string][]int64) {
 	//nolint:forbidigo // kafka.Poll is too slow to catch the moment.
 	for deadline := time.Now().Add(kafka.WaitTimeout); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
 		for topic, offsets := range pending {
@@ -90,12 +90,12 @@ func (l *lab) awaitDrop(pending map[string][]int64) {
 }
 
 // direct reports whether a leader sees a connection from a socket of the broker's process.
-func (l *lab) direct(leader int32) bool {
-	address := l.ReplicationAddress(leader)
+func (l *namespaceLab) direct(leader int32) bool {
+	address := l.rig.ReplicationAddress(leader)
 	port := address[strings.LastIndexByte(address, ':'):]
-	own, err := l.Host(l.node).Run("ss -Htnp state established dport = " + port)
+	own, err := l.rig.Host(l.node).Run("ss -Htnp state established dport = " + port)
 	l.Must(err)
-	seen, err := l.Host(leader).Run("ss -Htn state established sport = " + port)
+	seen, err := l.rig.Host(leader).Run("ss -Htn state established sport = " + port)
 	l.Must(err)
 	for line := range strings.Lines(own) {
 		if fields := strings.Fields(line); strings.Contains(line, fmt.Sprintf("pid=%d,", l.Node(l.node).PID())) && strings.Contains(seen, fields[2]) {
@@ -106,18 +106,18 @@ func (l *lab) direct(leader int32) bool {
 }
 
 // stoppedUnreadable leaves replicas behind that cannot be built with or without tiergate.
-func stoppedUnreadable(l *lab) {
+func stoppedUnreadable(l *namespaceLab) {
 	remote := topics("stopped", 1, 2)[1]
 	stop := l.fill(remote)
-	l.Must(l.DisconnectRemote(l.node))
+	l.Must(l.rig.DisconnectRemote(l.node))
 	p := l.redirected()
-	l.Must(l.Reassign(l.Ctx, []int32{l.node}, remote))
+	l.Must(l.rig.Reassign(l.Ctx, []int32{l.node}, remote))
 	l.Must(p.Await(l.Ctx, "from remote storage in time"))
 	p.Signal(syscall.SIGINT)
 	l.ends(p, 2)
 	if r := l.result(p); len(r.InDoubt) == 0 || len(r.Skipped) > 0 {
 		l.T.Errorf("want replicas in doubt, and no skip, in %+v", r)
 	}
-	l.Must(l.ConnectRemote(l.node))
+	l.Must(l.rig.ConnectRemote(l.node))
 	l.finish(stop, remote)
 }

@@ -36,39 +36,39 @@ func TestMain(m *testing.M) {
 	os.Exit(stand.Main(m, []string{kafka.Kafka41}))
 }
 
-// lab is a cluster in which one node is rebuilt. Methods without an error result fail the test.
-type lab struct {
-	*rebuildlab.Lab
-	stand.Base
+// namespaceLab is a cluster whose brokers have their own network namespaces. One node is rebuilt.
+type namespaceLab struct {
+	stand.Lab
+	rig  *rebuildlab.Lab
 	node int32
 }
 
-func launch(t *testing.T, o rebuildlab.Options) *lab {
+func launch(t *testing.T, o rebuildlab.Options) *namespaceLab {
 	t.Helper()
-	l := &lab{Base: stand.NewBase(t)}
+	l := &namespaceLab{Lab: stand.NewLab(t)}
 	o.Binary = stand.Binary()
 	var err error
-	l.Lab, err = rebuildlab.Launch(l.Ctx, o)
+	l.rig, err = rebuildlab.Launch(l.Ctx, o)
 	l.Must(err)
-	t.Cleanup(l.Close)
+	t.Cleanup(l.rig.Close)
+	l.Cluster = l.rig.Cluster
 	l.node = int32(len(l.Brokers()))
 	return l
 }
 
 // run runs a subtest, unless an earlier one has left the cluster in an unknown state.
-func (l *lab) run(name string, test func(*lab)) {
+func (l *namespaceLab) run(name string, test func(*namespaceLab)) {
 	if l.T.Failed() {
 		return
 	}
-	l.T.Run(name, func(t *testing.T) {
+	stand.Subtest(l, name, func(sub *namespaceLab) {
+		t := sub.T
 		t.Cleanup(func() {
 			if t.Failed() {
 				t.Log(l.Node(l.node).LogTail())
 			}
 		})
-		sub := *l
-		sub.T = t
-		test(&sub)
+		test(sub)
 	})
 }
 
@@ -81,22 +81,22 @@ func topics(name string, replicas ...int32) []rebuildlab.Topic {
 }
 
 // fill fills topics, and produces to them until the result is called.
-func (l *lab) fill(topics ...rebuildlab.Topic) (stop func()) {
+func (l *namespaceLab) fill(topics ...rebuildlab.Topic) (stop func()) {
 	l.T.Helper()
-	l.Must(l.Fill(l.Ctx, topics...))
-	stopProducer := l.Produce(l.Ctx, topics...)
+	l.Must(l.rig.Fill(l.Ctx, topics...))
+	stopProducer := l.rig.Produce(l.Ctx, topics...)
 	l.T.Cleanup(func() { stopProducer() })
 	return func() { l.T.Helper(); l.Must(stopProducer()) }
 }
 
 // limit limits what the rebuilt node receives; 0: no limit.
-func (l *lab) limit(rate int) { l.T.Helper(); l.Must(l.Host(l.node).Limit(rate)) }
+func (l *namespaceLab) limit(rate int) { l.T.Helper(); l.Must(l.rig.Host(l.node).Limit(rate)) }
 
 // add begins a slow reassignment to the rebuilt node, and waits until it has copied some records.
-func (l *lab) add(topics ...rebuildlab.Topic) {
+func (l *namespaceLab) add(topics ...rebuildlab.Topic) {
 	l.T.Helper()
 	l.limit(slow)
-	l.Must(l.Reassign(l.Ctx, []int32{l.node}, topics...))
+	l.Must(l.rig.Reassign(l.Ctx, []int32{l.node}, topics...))
 	l.awaitTrue("the first records", func() bool {
 		return slices.ContainsFunc(topics, func(t rebuildlab.Topic) bool {
 			for p := range int32(t.Partitions) {
@@ -109,12 +109,12 @@ func (l *lab) add(topics ...rebuildlab.Topic) {
 	})
 }
 
-func (l *lab) awaitTrue(what string, done func() bool) {
+func (l *namespaceLab) awaitTrue(what string, done func() bool) {
 	l.T.Helper()
 	stand.AwaitTrue(l.T, l.Ctx, what, done)
 }
 
-func (l *lab) started(p *cluster.Command, err error) *cluster.Command {
+func (l *namespaceLab) started(p *cluster.Command, err error) *cluster.Command {
 	l.T.Helper()
 	l.Must(err)
 	t := l.T
@@ -126,13 +126,13 @@ func (l *lab) started(p *cluster.Command, err error) *cluster.Command {
 	return p
 }
 
-func (l *lab) rebuild(flags ...string) *cluster.Command {
+func (l *namespaceLab) rebuild(flags ...string) *cluster.Command {
 	l.T.Helper()
-	return l.started(l.Rebuild(l.node, flags...))
+	return l.started(l.rig.Rebuild(l.node, flags...))
 }
 
 // ends waits for an exit code, and checks that no rule is left.
-func (l *lab) ends(p *cluster.Command, codes ...int) {
+func (l *namespaceLab) ends(p *cluster.Command, codes ...int) {
 	l.T.Helper()
 	code, err := p.Wait(l.Ctx)
 	if l.Must(err); !slices.Contains(codes, code) {
@@ -143,14 +143,14 @@ func (l *lab) ends(p *cluster.Command, codes ...int) {
 	}
 }
 
-func (l *lab) rules() string {
+func (l *namespaceLab) rules() string {
 	l.T.Helper()
-	rules, err := l.Rules(l.node)
+	rules, err := l.rig.Rules(l.node)
 	l.Must(err)
 	return rules
 }
 
-func (l *lab) result(p *cluster.Command) rebuildlab.Result {
+func (l *namespaceLab) result(p *cluster.Command) rebuildlab.Result {
 	l.T.Helper()
 	var r rebuildlab.Result
 	l.Must(p.ReadResult(&r))
@@ -158,11 +158,11 @@ func (l *lab) result(p *cluster.Command) rebuildlab.Result {
 }
 
 // pending returns the first offsets that are not uploaded, by topic.
-func (l *lab) pending(topics ...rebuildlab.Topic) map[string][]int64 {
+func (l *namespaceLab) pending(topics ...rebuildlab.Topic) map[string][]int64 {
 	l.T.Helper()
 	all := map[string][]int64{}
 	for _, t := range topics {
-		first, err := l.Pending(l.Ctx, t)
+		first, err := l.rig.Pending(l.Ctx, t)
 		l.Must(err)
 		all[t.Name] = first
 	}
@@ -171,7 +171,7 @@ func (l *lab) pending(topics ...rebuildlab.Topic) map[string][]int64 {
 
 // skipped checks that the result lists every partition, and that the broker's first segment begins
 // at the listed offset, which is not below what was uploaded before.
-func (l *lab) skipped(r rebuildlab.Result, pending map[string][]int64) {
+func (l *namespaceLab) skipped(r rebuildlab.Result, pending map[string][]int64) {
 	l.T.Helper()
 	for topic, offsets := range pending {
 		for p, first := range offsets {
@@ -185,23 +185,23 @@ func (l *lab) skipped(r rebuildlab.Result, pending map[string][]int64) {
 }
 
 // finish waits until the rebuilt node is in sync, verifies it as leader, and deletes the topics.
-func (l *lab) finish(stop func(), topics ...rebuildlab.Topic) {
+func (l *namespaceLab) finish(stop func(), topics ...rebuildlab.Topic) {
 	l.T.Helper()
 	l.limit(0)
 	names := rebuildlab.Names(topics...)
 	l.Must(l.AwaitISR(l.Ctx, l.node, names...))
 	stop()
-	survey, err := l.Tiergate(l.node, "replicas", "-b", l.Node(1).Address())
+	survey, err := l.rig.Tiergate(l.node, "replicas", "-b", l.Node(1).Address())
 	l.Must(err)
 	if code, err := survey.Wait(l.Ctx); code != 0 {
 		l.T.Errorf("tiergate replicas has the exit code %d (%v):\n%s", code, err, survey.Output())
 	}
-	l.Must(l.Verify(l.Ctx, l.node, topics...))
+	l.Must(l.rig.Verify(l.Ctx, l.node, topics...))
 	l.drop(topics...)
 }
 
 // says checks that tiergate has printed some texts.
-func (l *lab) says(p *cluster.Command, texts ...string) {
+func (l *namespaceLab) says(p *cluster.Command, texts ...string) {
 	l.T.Helper()
 	for _, text := range texts {
 		if !strings.Contains(p.Output(), text) {
@@ -211,19 +211,19 @@ func (l *lab) says(p *cluster.Command, texts ...string) {
 }
 
 // stepIn starts a tiergate that stays, and waits until the broker replicates through it.
-func (l *lab) stepIn(flags ...string) *cluster.Command {
+func (l *namespaceLab) stepIn(flags ...string) *cluster.Command {
 	l.T.Helper()
 	p := l.rebuild(append(flags, "--json", "--keep-waiting")...)
 	l.Must(p.Await(l.Ctx, "Redirecting"))
 	for _, t := range bystanders { // the acknowledgement needs a new Fetch
 		l.Must(l.AwaitISR(l.Ctx, l.node, t.Name))
-		l.Must(l.Write(l.Ctx, t, 1))
+		l.Must(l.rig.Write(l.Ctx, t, 1))
 	}
 	return p
 }
 
 // redirected is stepIn for a cluster without bystanders.
-func (l *lab) redirected() *cluster.Command {
+func (l *namespaceLab) redirected() *cluster.Command {
 	l.T.Helper()
 	p := l.rebuild("--json", "--keep-waiting")
 	l.Must(p.Await(l.Ctx, "Redirecting"))
@@ -231,7 +231,7 @@ func (l *lab) redirected() *cluster.Command {
 }
 
 // stepOut sends one Ctrl-C.
-func (l *lab) stepOut(p *cluster.Command, codes ...int) rebuildlab.Result {
+func (l *namespaceLab) stepOut(p *cluster.Command, codes ...int) rebuildlab.Result {
 	l.T.Helper()
 	p.Signal(syscall.SIGINT)
 	l.ends(p, codes...)
@@ -242,19 +242,19 @@ func (l *lab) stepOut(p *cluster.Command, codes ...int) rebuildlab.Result {
 var bystanders = []rebuildlab.Topic{{Name: "bystander-1", Partitions: 1, Replicas: []int32{1, 3}}, {Name: "bystander-2", Partitions: 1, Replicas: []int32{2, 3}}}
 
 // launchWatched starts three brokers that have the bystanders.
-func launchWatched(t *testing.T, o rebuildlab.Options) *lab {
+func launchWatched(t *testing.T, o rebuildlab.Options) *namespaceLab {
 	t.Helper()
 	o.Version = kafka.Kafka41
 	l := launch(t, o)
-	l.Must(l.Fill(l.Ctx, bystanders...))
+	l.Must(l.rig.Fill(l.Ctx, bystanders...))
 	return l
 }
 
 // unharmed writes to the bystanders until the result is called. No write may fail, and no ISR shrink.
-func (l *lab) unharmed() (stop func()) {
+func (l *namespaceLab) unharmed() (stop func()) {
 	l.T.Helper()
 	l.Must(l.AwaitISR(l.Ctx, l.node, rebuildlab.Names(bystanders...)...))
-	b, err := l.Bystander(l.Ctx, bystanders...)
+	b, err := l.rig.Bystander(l.Ctx, bystanders...)
 	l.Must(err)
 	l.T.Cleanup(func() { b.Stop() })
 	return func() {
@@ -267,11 +267,11 @@ func (l *lab) unharmed() (stop func()) {
 }
 
 // compare runs a test with Kafka alone, as the control, and then with tiergate. name is for its topics.
-func (l *lab) compare(what string, test func(l *lab, name string, with bool)) {
-	l.run(what, func(l *lab) {
+func (l *namespaceLab) compare(what string, test func(l *namespaceLab, name string, with bool)) {
+	l.run(what, func(l *namespaceLab) {
 		name := strings.ToLower(strings.NewReplacer(" ", "-", ",", "").Replace(what))
-		l.run("Kafka alone", func(l *lab) { test(l, name+"-alone", false) })
-		l.run("tiergate", func(l *lab) { test(l, name, true) })
+		l.run("Kafka alone", func(l *namespaceLab) { test(l, name+"-alone", false) })
+		l.run("tiergate", func(l *namespaceLab) { test(l, name, true) })
 	})
 }
 
@@ -286,28 +286,28 @@ func allLocal(name string, partitions int) rebuildlab.Topic {
 }
 
 // ready fills topics, and waits until their leaders know the uploads.
-func (l *lab) ready(topics ...rebuildlab.Topic) {
+func (l *namespaceLab) ready(topics ...rebuildlab.Topic) {
 	l.T.Helper()
-	l.Must(l.Fill(l.Ctx, topics...))
+	l.Must(l.rig.Fill(l.Ctx, topics...))
 	l.pending(topics...)
 }
 
 // move adds the rebuilt node to topics, and waits until it is in sync.
-func (l *lab) move(topics ...rebuildlab.Topic) {
+func (l *namespaceLab) move(topics ...rebuildlab.Topic) {
 	l.T.Helper()
-	l.Must(l.Reassign(l.Ctx, []int32{l.node}, topics...))
+	l.Must(l.rig.Reassign(l.Ctx, []int32{l.node}, topics...))
 	l.Must(l.AwaitISR(l.Ctx, l.node, rebuildlab.Names(topics...)...))
 }
 
 // restart stops a node, calls a function, and starts the node.
-func (l *lab) restart(node int32, meanwhile func(*kafka.Node)) {
+func (l *namespaceLab) restart(node int32, meanwhile func(*kafka.Node)) {
 	l.T.Helper()
-	l.Must(l.Node(node).Stop(l.Ctx))
+	l.StopNode(node)
 	meanwhile(l.Node(node))
-	l.Must(l.Node(node).Start(l.Ctx))
+	l.StartNode(node)
 }
 
-func (l *lab) drop(topics ...rebuildlab.Topic) {
+func (l *namespaceLab) drop(topics ...rebuildlab.Topic) {
 	l.T.Helper()
 	_, err := l.Admin().DeleteTopics(l.Ctx, rebuildlab.Names(topics...)...)
 	l.Must(err)

@@ -28,7 +28,7 @@ func TestPowerLoss(t *testing.T) {
 			l.move(twins[0])
 
 			p := l.redirected()
-			l.Must(l.Reassign(l.Ctx, []int32{l.node}, twins[1]))
+			l.Must(l.rig.Reassign(l.Ctx, []int32{l.node}, twins[1]))
 			l.awaitTrue("a download, or records", func() bool {
 				log, _ := l.LocalLog(l.node, twins[1].Name, 0)
 				return l.downloads() > 0 || log.Bytes > 0
@@ -40,7 +40,7 @@ func TestPowerLoss(t *testing.T) {
 			}
 
 			l.storage(cluster.CopyFault{})
-			l.Must(l.Node(l.node).Start(l.Ctx))
+			l.StartNode(l.node)
 			l.finish(func() {}, twins...)
 		})
 	}

@@ -32,7 +32,7 @@ func TestRebuild(t *testing.T) {
 	l.run("what is missing", missing)
 	l.run("wiped", wiped)
 	l.run("reassignment", reassignment)
-	l.run("freeze", func(l *lab) { fault(l, "freeze", syscall.SIGSTOP, 0) })
+	l.run("freeze", func(l *namespaceLab) { fault(l, "freeze", syscall.SIGSTOP, 0) })
 	l.run("unreadable remote storage", unreadable)
 }
 
@@ -59,38 +59,38 @@ func TestVersionsAndProtocols(t *testing.T) {
 }
 
 // refuses checks that a command changes nothing, and says why.
-func (l *lab) refuses(want string, p *cluster.Command, err error) {
+func (l *namespaceLab) refuses(want string, p *cluster.Command, err error) {
 	l.T.Helper()
 	if l.ends(l.started(p, err), 1); !strings.Contains(p.Output(), want) {
 		l.T.Errorf("want %q in the output", want)
 	}
 }
 
-func missing(l *lab) {
+func missing(l *namespaceLab) {
 	file := l.Node(l.node).PropertiesPath()
-	p, err := l.Tiergate(l.node, "rebuild", file)
+	p, err := l.rig.Tiergate(l.node, "rebuild", file)
 	l.refuses("Give one with --leader-cert, or a CA", p, err)
-	p, err = l.Start(l.node, "setpriv", "--bounding-set=-all", stand.Binary(), "rebuild", file, "--dry-run")
+	p, err = l.rig.Start(l.node, "setpriv", "--bounding-set=-all", stand.Binary(), "rebuild", file, "--dry-run")
 	l.refuses("Give one with --leader-cert, or a CA", p, err)
-	p, err = l.Start(l.node, "setpriv", "--bounding-set=-net_admin", stand.Binary(), "rebuild", file)
+	p, err = l.rig.Start(l.node, "setpriv", "--bounding-set=-net_admin", stand.Binary(), "rebuild", file)
 	l.refuses("give tiergate the capability NET_ADMIN", p, err)
-	p, err = l.Tiergate(1, "rebuild", file)
+	p, err = l.rig.Tiergate(1, "rebuild", file)
 	l.refuses("is in another network namespace", p, err)
-	p, err = l.Tiergate(l.node, "rebuild", "--node-id", "3", "--log-dir", l.Node(l.node).DataDir(), "-b", l.Node(1).Address())
+	p, err = l.rig.Tiergate(l.node, "rebuild", "--node-id", "3", "--log-dir", l.Node(l.node).DataDir(), "-b", l.Node(1).Address())
 	l.refuses("is not the inter-broker listener REPLICATION", p, err)
-	p, err = l.Rebuild(l.node, "--log-dir", l.T.TempDir())
+	p, err = l.rig.Rebuild(l.node, "--log-dir", l.T.TempDir())
 	l.refuses("no process here has locked", p, err)
 }
 
-func rights(l *lab) {
+func rights(l *namespaceLab) {
 	password := l.T.TempDir() + "/password"
 	l.Must(os.WriteFile(password, []byte("of the lab"), 0o600))
-	p, err := l.Rebuild(l.node, "--sasl-mechanism", "PLAIN", "--sasl-username", "guest", "--sasl-password-file", password)
+	p, err := l.rig.Rebuild(l.node, "--sasl-mechanism", "PLAIN", "--sasl-username", "guest", "--sasl-password-file", password)
 	l.refuses("lacks DESCRIBE_CONFIGS on the cluster", p, err)
 }
 
 // wiped starts tiergate before a broker that has lost its disk, and that led a third of the partitions.
-func wiped(l *lab) {
+func wiped(l *namespaceLab) {
 	skipping := topics("wiped", 1, 2, 3)
 	copied := topics("copied", 1, 2, 3)
 	copied[0].Configs = map[string]string{"unclean.leader.election.enable": "true"}
@@ -100,11 +100,11 @@ func wiped(l *lab) {
 	l.Must(l.WipeDisk(l.Ctx, l.node, rebuildlab.Names(every...)...))
 	l.pending(every...)
 	pending := l.pending(skipping[1])
-	flags := []string{"--json", "-b", l.ReplicationAddress(1), "--exclude-topic", "copied-r*"}
+	flags := []string{"--json", "-b", l.rig.ReplicationAddress(1), "--exclude-topic", "copied-r*"}
 	want := map[string]string{"wiped-local": "copying", "wiped-remote": "", "copied-local": "unclean_election", "copied-remote": "not_chosen", "__remote_log_metadata": "not_tiered"}
 
-	plan := l.started(l.Start(l.node, slices.Concat(
-		[]string{"setpriv", "--bounding-set=-all", stand.Binary(), "rebuild", l.Node(l.node).PropertiesPath(), "--dry-run"}, l.Flags, flags)...))
+	plan := l.started(l.rig.Start(l.node, slices.Concat(
+		[]string{"setpriv", "--bounding-set=-all", stand.Binary(), "rebuild", l.Node(l.node).PropertiesPath(), "--dry-run"}, l.rig.Flags, flags)...))
 	l.ends(plan, 0)
 	lines := 0
 	for line := range strings.Lines(plan.Output()) {
@@ -121,7 +121,7 @@ func wiped(l *lab) {
 
 	p := l.rebuild(flags...)
 	l.Must(p.Await(l.Ctx, `"broker_runs":false`))
-	l.Must(l.Node(l.node).Start(l.Ctx))
+	l.StartNode(l.node)
 	l.ends(p, 0)
 	r := l.result(p)
 	l.skipped(r, pending)
@@ -137,23 +137,23 @@ func wiped(l *lab) {
 }
 
 // reassignment starts tiergate in the middle of a copy, with nothing but the broker's file. Only the topic that comes later skips.
-func reassignment(l *lab) {
+func reassignment(l *namespaceLab) {
 	moved := topics("moved", 1, 2)
 	stop := l.fill(moved...)
 	l.pending(moved[0])
 	pending := l.pending(moved[1])
 	l.add(moved[0])
 	var p *cluster.Command
-	if len(l.Flags) > 0 {
+	if len(l.rig.Flags) > 0 {
 		p = l.rebuild("--json", "--keep-waiting")
 	} else {
 		p = l.fromContainer("--json", "--keep-waiting")
 	}
 	l.Must(p.Await(l.Ctx, " --replace"))
 
-	if len(l.Flags) > 0 {
+	if len(l.rig.Flags) > 0 {
 		// This process has the broker's user, and must get the leader's certificate, not one of the issuer.
-		conn, err := l.Host(l.node).Dial(l.Ctx, "tcp", l.ReplicationAddress(1))
+		conn, err := l.rig.Host(l.node).Dial(l.Ctx, "tcp", l.rig.ReplicationAddress(1))
 		l.Must(err)
 		other := tls.Client(conn, &tls.Config{InsecureSkipVerify: true})
 		l.Must(other.HandshakeContext(l.Ctx))
@@ -180,35 +180,35 @@ func reassignment(l *lab) {
 }
 
 // fromContainer starts tiergate in a mount namespace that has none of the broker's files.
-func (l *lab) fromContainer(flags ...string) *cluster.Command {
+func (l *namespaceLab) fromContainer(flags ...string) *cluster.Command {
 	n := l.Node(l.node)
 	files := filepath.Join(n.DataDir(), "../../..")
-	return l.started(l.Start(l.node, append([]string{
+	return l.started(l.rig.Start(l.node, append([]string{
 		"unshare", "--mount", "sh", "-c", `mount -t tmpfs none "$0" && exec "$@"`, files,
 		stand.Binary(), "rebuild", n.PropertiesPath(), "--broker-pid", strconv.Itoa(n.PID()),
 	}, flags...)...))
 }
 
 // newBroker starts tiergate beside a broker without replicas. A leader moves to another port before the reassignment.
-func newBroker(l *lab) {
+func newBroker(l *namespaceLab) {
 	metadata := rebuildlab.Topic{Name: "__remote_log_metadata", Partitions: 1, Replicas: []int32{1, 2}}
 	moved := topics("new", 1, 2)
 	stop := l.fill(moved...)
-	l.Must(l.Reassign(l.Ctx, nil, metadata))
+	l.Must(l.rig.Reassign(l.Ctx, nil, metadata))
 	l.Must(l.WipeDisk(l.Ctx, l.node, metadata.Name))
-	p := l.rebuild("-b", l.ReplicationAddress(1))
-	l.Must(l.Node(l.node).Start(l.Ctx))
+	p := l.rebuild("-b", l.rig.ReplicationAddress(1))
+	l.StartNode(l.node)
 	l.Must(p.Await(l.Ctx, "waiting for a reassignment"))
 
-	l.Must(l.Node(2).Stop(l.Ctx))
+	l.StopNode(2)
 	l.Must(l.Node(2).MoveListener(replication.Listener))
-	l.Must(l.Node(2).Start(l.Ctx))
-	l.Must(l.ElectPreferred(l.Ctx, moved...))
-	_, port, _ := net.SplitHostPort(l.ReplicationAddress(2))
+	l.StartNode(2)
+	l.Must(l.rig.ElectPreferred(l.Ctx, moved...))
+	_, port, _ := net.SplitHostPort(l.rig.ReplicationAddress(2))
 	l.awaitTrue("a redirect of the new port", func() bool { return strings.Contains(l.rules(), " . "+port) })
 	l.Must(l.AwaitISR(l.Ctx, 2, rebuildlab.Names(moved...)...))
 	l.pending(moved...)
-	l.Must(l.Reassign(l.Ctx, []int32{l.node}, moved...))
+	l.Must(l.rig.Reassign(l.Ctx, []int32{l.node}, moved...))
 	if l.ends(p, 0); !strings.Contains(p.Output(), "3 partitions skipped") {
 		l.T.Error("want 3 partitions that have skipped")
 	}
@@ -216,10 +216,10 @@ func newBroker(l *lab) {
 }
 
 // unreadable lets the broker find nothing in remote storage. Its leaders have every record, so all replicas get in sync.
-func unreadable(l *lab) {
+func unreadable(l *namespaceLab) {
 	local := topics("unreadable", 1, 2)[0]
 	stop := l.fill(local)
-	l.Must(l.DisconnectRemote(l.node))
+	l.Must(l.rig.DisconnectRemote(l.node))
 	l.add(local)
 	p := l.rebuild("--json")
 	l.Must(p.Await(l.Ctx, " --replace"))
@@ -233,6 +233,6 @@ func unreadable(l *lab) {
 			l.T.Errorf("partition %d begins at %d (%v), want 0", partition, log.Start, err)
 		}
 	}
-	l.Must(l.ConnectRemote(l.node))
+	l.Must(l.rig.ConnectRemote(l.node))
 	l.finish(stop, local)
 }

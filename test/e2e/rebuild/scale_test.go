@@ -30,19 +30,19 @@ func TestThousandPartitions(t *testing.T) {
 	l.limit(50 * mib)
 	move := func() time.Duration {
 		began := time.Now()
-		l.Must(l.Reassign(l.Ctx, []int32{l.node}, many))
+		l.Must(l.rig.Reassign(l.Ctx, []int32{l.node}, many))
 		l.Must(l.AwaitISR(l.Ctx, l.node, many.Name))
 		return time.Since(began).Round(100 * time.Millisecond)
 	}
 	without := move()
-	l.Must(l.Reassign(l.Ctx, nil, many))
+	l.Must(l.rig.Reassign(l.Ctx, nil, many))
 	l.Must(l.AwaitOutOfISR(l.Ctx, l.node, many.Name))
 	l.awaitTrue("the broker to delete its replicas", func() bool {
 		entries, err := os.ReadDir(l.Node(l.node).DataDir())
 		return err == nil && len(entries) < 50
 	})
 
-	before := l.Logged("Shrinking ISR")
+	before := l.rig.Logged("Shrinking ISR")
 	p := l.rebuild("--json", "--keep-waiting")
 	l.Must(p.Await(l.Ctx, "Redirecting"))
 	with := move()
@@ -53,7 +53,7 @@ func TestThousandPartitions(t *testing.T) {
 	l.ends(p, 0)
 	l.skipped(l.result(p), pending)
 	t.Logf("in sync after %s without tiergate, and after %s with it; its peak memory is %d MiB", without, with, usage.Peak/mib)
-	if shrinks := l.Logged("Shrinking ISR") - before; shrinks > 0 || usage.Peak >= 100*mib {
+	if shrinks := l.rig.Logged("Shrinking ISR") - before; shrinks > 0 || usage.Peak >= 100*mib {
 		t.Errorf("%d ISRs have shrunk, want none; and less than 100 MiB", shrinks)
 	}
 	l.finish(stop, many, other)

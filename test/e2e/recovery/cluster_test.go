@@ -27,19 +27,18 @@ const (
 // replicaNodes have the replicas of every case. They stop in reverse order, so node 2 is always the last leader.
 var replicaNodes = [3]int32{2, 3, 4}
 
-// lab is a set of real brokers that can return to the moment after the loss. Its methods fail the test on an error.
-type lab struct {
-	stand.Base
-	*kafka.Cluster
-	version string
-	dir     string
-	client  *kgo.Client
+// lossLab is a set of real brokers that can return to the moment after the loss. Its cluster.Cluster has no client,
+// so the methods of that type cannot send requests. The tests use client, which rewind replaces.
+type lossLab struct {
+	stand.Lab
+	dir    string
+	client *kgo.Client
 	// startTime is how long the latest start of a broker took. It tells how busy the machine is.
 	startTime time.Duration
 }
 
 // launch starts the nodes from the survivor to last. properties override those of the table, and jvm are further flags.
-func launch(t *testing.T, version string, last int32, properties map[string]string, jvm ...string) *lab {
+func launch(t *testing.T, version string, last int32, properties map[string]string, jvm ...string) *lossLab {
 	t.Helper()
 	nodes := []kafka.NodeOptions{{NodeID: survivor}}
 	for id := survivor + 1; id <= last; id++ {
@@ -48,15 +47,15 @@ func launch(t *testing.T, version string, last int32, properties map[string]stri
 	return launchNodes(t, version, nodes, properties, jvm...)
 }
 
-func launchNodes(t *testing.T, version string, nodes []kafka.NodeOptions, properties map[string]string, jvm ...string) *lab {
+func launchNodes(t *testing.T, version string, nodes []kafka.NodeOptions, properties map[string]string, jvm ...string) *lossLab {
 	t.Helper()
-	c := &lab{Base: stand.NewBase(t), version: version, dir: scratchDir(t)}
+	c := &lossLab{Lab: stand.NewLab(t), dir: scratchDir(t)}
 	options := kafka.Options{
 		Version: version, TieredStorage: kafka.TieredStorageOn, Dir: c.dir, Properties: brokerProperties(),
 		JVM: append(stand.QuietJava(), jvm...), Nodes: nodes,
 	}
 	maps.Copy(options.Properties, properties)
-	c.Cluster = stand.Brokers(t, options)
+	c.Cluster = &cluster.Cluster{Cluster: stand.Brokers(t, options)}
 	c.InstallCommands(c.Jars(), filepath.Join(c.dir, "bin"))
 	c.client = c.newClient()
 	t.Cleanup(func() { c.client.Close() })
@@ -94,7 +93,7 @@ func brokerProperties() map[string]string {
 	return p
 }
 
-func (c *lab) newClient(options ...kgo.Opt) *kgo.Client {
+func (c *lossLab) newClient(options ...kgo.Opt) *kgo.Client {
 	client, err := c.Client(append(options, kgo.RequestTimeoutOverhead(time.Minute))...)
 	c.Must(err)
 	return client
@@ -104,7 +103,7 @@ func (c *lab) newClient(options ...kgo.Opt) *kgo.Client {
 func broker(client *kgo.Client, node int32) *kgo.Broker { return client.SeedBrokers()[node-1] }
 
 // start starts nodes at the same time. It does nothing for a node that runs.
-func (c *lab) start(nodes ...int32) {
+func (c *lossLab) start(nodes ...int32) {
 	c.T.Helper()
 	began := time.Now()
 	c.Must(cluster.Together(nodes, func(id int32) error {
@@ -119,10 +118,10 @@ func (c *lab) start(nodes ...int32) {
 }
 
 // stop shuts nodes down one after the other, and waits until the controller has fenced each.
-func (c *lab) stop(nodes ...int32) {
+func (c *lossLab) stop(nodes ...int32) {
 	c.T.Helper()
 	for _, id := range nodes {
-		c.Must(c.Node(id).Stop(c.Ctx))
+		c.StopNode(id)
 		if id != survivor {
 			c.awaitFenced(id)
 		}
@@ -130,7 +129,7 @@ func (c *lab) stop(nodes ...int32) {
 }
 
 // pause is longer than that of kafka.Poll, because each attempt concerns hundreds of partitions.
-func (c *lab) pause() {
+func (c *lossLab) pause() {
 	select {
 	case <-time.After(300 * time.Millisecond):
 	case <-c.Ctx.Done():
@@ -139,11 +138,11 @@ func (c *lab) pause() {
 }
 
 // snapshot is of the moment after the loss.
-func (c *lab) snapshot() stand.Snapshot { return stand.Snapshot(filepath.Join(c.dir, "snapshot")) }
+func (c *lossLab) snapshot() stand.Snapshot { return stand.Snapshot(filepath.Join(c.dir, "snapshot")) }
 
 // rewind kills all nodes, and puts the snapshot back.
-func (c *lab) rewind() {
-	c.Rewind(c.Cluster, c.snapshot())
+func (c *lossLab) rewind() {
+	c.Rewind(c.snapshot())
 	// The old client would fail a request on each connection that has ended.
 	c.client.Close()
 	c.client = c.newClient()

@@ -102,7 +102,7 @@ func TestCombinedNodes(t *testing.T) {
 }
 
 // newOutage writes a partition for each way to lose a leader, and waits for the uploads.
-func (c *lab) newOutage(name string) *outage {
+func (c *lossLab) newOutage(name string) *outage {
 	configs := c.smallSegments()
 	configs["remote.storage.enable"] = "true"
 	var partitions []partition
@@ -135,7 +135,7 @@ func (c *lab) newOutage(name string) *outage {
 	return o
 }
 
-func (c *lab) awaitFullISRs(partitions []partition) {
+func (c *lossLab) awaitFullISRs(partitions []partition) {
 	c.Await("all replicas in sync", func(context.Context) error {
 		v := c.view()
 		for _, p := range partitions {
@@ -188,7 +188,7 @@ func (o *outage) wantUncommittedMetadata(ctx context.Context) error {
 func (o *outage) losePower() {
 	o.Node(intactVoter).Kill()
 	o.Node(wipedVoter).Kill()
-	o.Must(o.Node(wipedVoter).Wipe(o.Ctx))
+	o.WipeNode(wipedVoter)
 	o.Await("a quorum without a leader", func(ctx context.Context) error {
 		req := kmsg.NewPtrDescribeQuorumRequest()
 		req.Topics = []kmsg.DescribeQuorumRequestTopic{
@@ -237,8 +237,7 @@ func (o *outage) missingRecords(partitions []partition) error {
 func (o *outage) followOutputWithoutBroker() {
 	o.prepare(intactVoter, "--restore", "--wait=0s")
 	o.Node(survivor).Kill()
-	run := o.Shell(stand.ShellLine("tiergate", "prepare", o.Node(intactVoter).PropertiesPath(), "-b", o.Node(survivor).Address(),
-		"--restore", "--checked=2,3", "--json"))
+	run := o.Prepare(intactVoter, survivor, "--restore", "--checked=2,3", "--json")
 	var res result
 	o.DecodeResult(run.Stdout, &res)
 	var verbs []string

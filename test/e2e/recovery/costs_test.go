@@ -227,14 +227,14 @@ func (op *operator) printed(node int32, flags ...string) string {
 	return run.Stdout
 }
 
-func (c *lab) mustShell(line string) {
+func (c *lossLab) mustShell(line string) {
 	c.T.Helper()
 	if run := c.Shell(line); run.ExitCode != 0 {
 		c.T.Fatal(abridged(run.String()))
 	}
 }
 
-func (c *lab) electUncleanly(node int32, partitions []partition) {
+func (c *lossLab) electUncleanly(node int32, partitions []partition) {
 	c.Await("an unclean election", func(context.Context) error {
 		v := c.view()
 		open := slices.DeleteFunc(slices.Clone(partitions), func(p partition) bool { return v.leader(p) == node })
@@ -246,7 +246,7 @@ func (c *lab) electUncleanly(node int32, partitions []partition) {
 }
 
 // writeTransactions writes two records in each transaction. The records of all transactions have the same two keys.
-func (c *lab) writeTransactions(p partition, history string, ends ...kgo.TransactionEndTry) {
+func (c *lossLab) writeTransactions(p partition, history string, ends ...kgo.TransactionEndTry) {
 	producer := c.newClient(kgo.TransactionalID(p.Topic), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	defer producer.Close()
 	for i, end := range ends {
@@ -260,7 +260,7 @@ func (c *lab) writeTransactions(p partition, history string, ends ...kgo.Transac
 }
 
 // writeCompacted writes transactions, and waits until compaction has removed all but their last records.
-func (c *lab) writeCompacted(p partition) {
+func (c *lossLab) writeCompacted(p partition) {
 	c.writeTransactions(p, "tail", kgo.TryCommit, kgo.TryCommit, kgo.TryCommit, kgo.TryAbort)
 	c.Must(c.AlterTopicConfigs(c.Ctx, p.Topic, map[string]string{"cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0"}))
 	c.Await("the compaction", func(context.Context) error {
@@ -272,12 +272,12 @@ func (c *lab) writeCompacted(p partition) {
 }
 
 // readWithKcat returns the labels of a whole partition, also those of aborted transactions.
-func (c *lab) readWithKcat(p partition) []string {
+func (c *lossLab) readWithKcat(p partition) []string {
 	return c.labelsFrom("kcat", "-C", "-b", c.Node(survivor).Address(), "-t", p.Topic, "-e", "-X", "isolation.level=read_uncommitted")
 }
 
 // copyFiles copies files into dir as the step advises, and returns the paths of the copies.
-func (c *lab) copyFiles(files []string, dir string) (copies []string) {
+func (c *lossLab) copyFiles(files []string, dir string) (copies []string) {
 	c.mustShell("cp --parents " + stand.ShellLine(append(slices.Clone(files), dir)...))
 	for _, file := range files {
 		copies = append(copies, filepath.Join(dir, file))

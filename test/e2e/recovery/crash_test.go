@@ -57,7 +57,7 @@ func TestACrashNeedsNoHold(t *testing.T) {
 
 // crashWithATail plays the crash with two new topics, and checks that both replicas end with the successor's records.
 // beforeStart gets the number of records that each partition loses.
-func (c *lab) crashWithATail(name string, beforeStart func(node int32, lost map[partition]int64)) {
+func (c *lossLab) crashWithATail(name string, beforeStart func(node int32, lost map[partition]int64)) {
 	const crashed, successor, committedEnd, tail = 2, 3, 3, 4
 	orders, unsent := partition{name + ".orders", 0}, partition{name + ".unsent", 0}
 	configs := c.smallSegments()
@@ -120,7 +120,7 @@ func (c *lab) crashWithATail(name string, beforeStart func(node int32, lost map[
 }
 
 // awaitCheckpoint waits until a node has written a high watermark to its disk.
-func (c *lab) awaitCheckpoint(node int32, partitions []partition, highWatermark int64) {
+func (c *lossLab) awaitCheckpoint(node int32, partitions []partition, highWatermark int64) {
 	c.Await("the checkpoint of the high watermarks", func(context.Context) error {
 		content, err := os.ReadFile(filepath.Join(c.Node(node).DataDir(), "replication-offset-checkpoint"))
 		for _, p := range partitions {
@@ -133,7 +133,7 @@ func (c *lab) awaitCheckpoint(node int32, partitions []partition, highWatermark 
 }
 
 // appendUncommitted writes records with acks=1, each in a batch of its own. It talks only to the leader.
-func (c *lab) appendUncommitted(leader int32, partitions []partition, records int) {
+func (c *lossLab) appendUncommitted(leader int32, partitions []partition, records int) {
 	producer, err := kgo.NewClient(kgo.SeedBrokers(c.Node(leader).Address()), kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
 	c.Must(err)
 	defer producer.Close()

@@ -16,7 +16,7 @@ import (
 )
 
 // stallDeletions keeps an empty node 2 at the deletion of the first remote segment, in the cases where node 3 is complete.
-func (c *lab) stallDeletions(cases []testCase) (resume func()) {
+func (c *lossLab) stallDeletions(cases []testCase) (resume func()) {
 	var partitions []partition
 	for _, tc := range cases {
 		if tc.config.trimmed && tc.states[0].isEmpty() && tc.states[1] == complete {
@@ -28,7 +28,7 @@ func (c *lab) stallDeletions(cases []testCase) (resume func()) {
 
 // stallDeletion keeps leaders at the deletion of the remote segment with a base offset, as slow storage would.
 // LocalTieredStorage deletes no file of a segment while one of them is a directory.
-func (c *lab) stallDeletion(partitions []partition, base int64) (resume func()) {
+func (c *lossLab) stallDeletion(partitions []partition, base int64) (resume func()) {
 	indexes := map[string][]byte{}
 	for _, p := range partitions {
 		paths, err := filepath.Glob(filepath.Join(c.RemoteDir(), "*", p.String()+"-*", fmt.Sprintf("%020d-*.timeindex", base)))
@@ -57,7 +57,7 @@ const maxRepairRounds = 10
 // repairEarlyStart takes the steps of `tiergate replicas --read --json`, until none is left that repairs something.
 // The operator saves no records, and begins no second restore.
 func (op *operator) repairEarlyStart() {
-	o := &observer{lab: op.lab, stuck: map[partition]bool{}}
+	o := &observer{lossLab: op.lossLab, stuck: map[partition]bool{}}
 	line := stand.ShellLine("tiergate", "replicas", "-b", op.Node(survivor).Address(), "--read")
 	var taken []stand.Step
 	defer func() { op.putBack(taken, "unclean.leader.election.enable", ".unclean", "true") }()

@@ -36,7 +36,7 @@ func TestALoadingCoordinator(t *testing.T) {
 		c.commitOften("ahead", orders, remoteEnd+1)
 	}
 
-	c.Must(c.Node(lost).Stop(c.Ctx))
+	c.StopNode(lost)
 	op := newOperator(c, []partition{orders})
 	c.giveTwoNewDisks(lost)
 	run := op.runPrepare(lost, "--restore", "--wait=5m")
@@ -47,7 +47,7 @@ func TestALoadingCoordinator(t *testing.T) {
 }
 
 // commitOften writes thousands of records into the offsets topic.
-func (c *lab) commitOften(group string, p partition, offset int64) {
+func (c *lossLab) commitOften(group string, p partition, offset int64) {
 	row := kmsg.NewOffsetCommitRequestTopicPartition()
 	row.Partition = p.Index
 	row.Offset = offset
@@ -66,7 +66,7 @@ func (c *lab) commitOften(group string, p partition, offset int64) {
 }
 
 // sizeOf returns the bytes in the segments of a replica.
-func (c *lab) sizeOf(node int32, p partition) (size int64) {
+func (c *lossLab) sizeOf(node int32, p partition) (size int64) {
 	segments, err := filepath.Glob(filepath.Join(c.Node(node).DataDir(), p.String(), "*.log"))
 	c.Must(err)
 	for _, segment := range segments {

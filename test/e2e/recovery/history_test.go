@@ -19,7 +19,6 @@ import (
 
 	"tiergate/codec"
 	"tiergate/loadtest/rig/cluster"
-	"tiergate/loadtest/rig/kafka"
 	"tiergate/test/kit/stand"
 )
 
@@ -129,7 +128,7 @@ func partitionsOf(slots []*slot, crossings ...crossing) (partitions []partition)
 
 // writeHistory has the brokers write and upload the logs, and copies directories on the way. Then it stops all nodes and
 // takes the snapshot, in which the nodes 2 to 4 have no partition directory.
-func (c *lab) writeHistory(slots []*slot) donors {
+func (c *lossLab) writeHistory(slots []*slot) donors {
 	c.move(metadataPartition, survivor)
 	c.createTopics(slots)
 	all := partitionsOf(slots)
@@ -165,19 +164,15 @@ func (c *lab) writeHistory(slots []*slot) donors {
 	return d
 }
 
-func (c *lab) smallSegments() map[string]string { return c.segmentsOf(segmentBytes) }
+func (c *lossLab) smallSegments() map[string]string { return c.segmentsOf(segmentBytes) }
 
-func (c *lab) segmentsOf(bytes int) map[string]string {
-	segmentKey := "segment.bytes"
-	if kafka.AtLeast(c.version, 4, 1) {
-		segmentKey = "internal.segment.bytes"
-	}
+func (c *lossLab) segmentsOf(bytes int) map[string]string {
 	return map[string]string{
-		segmentKey: strconv.Itoa(bytes), "segment.index.bytes": "1024", "retention.ms": "-1", "local.retention.ms": cluster.LongLocalRetention,
+		c.SegmentKey(): strconv.Itoa(bytes), "segment.index.bytes": "1024", "retention.ms": "-1", "local.retention.ms": cluster.LongLocalRetention,
 	}
 }
 
-func (c *lab) createTopics(slots []*slot) {
+func (c *lossLab) createTopics(slots []*slot) {
 	small := c.smallSegments()
 	assignments := map[topicConfig][][]int32{}
 	for _, s := range slots {
@@ -195,7 +190,7 @@ func (c *lab) createTopics(slots []*slot) {
 }
 
 // writeAcrossRemoteEnd writes the offsets from 5 on, which depend on the crossing.
-func (c *lab) writeAcrossRemoteEnd(slots []*slot) {
+func (c *lossLab) writeAcrossRemoteEnd(slots []*slot) {
 	producers := map[crossing]*kgo.Client{}
 	for _, x := range []crossing{committed, aborted, open} {
 		producers[x] = c.newClient(kgo.TransactionalID(string(x)), kgo.TransactionTimeout(time.Hour))
@@ -231,7 +226,7 @@ func (c *lab) writeAcrossRemoteEnd(slots []*slot) {
 }
 
 // appendRecords writes the offsets from first up to end, each in a batch of its own.
-func (c *lab) appendRecords(history string, first, end int64, partitions []partition) {
+func (c *lossLab) appendRecords(history string, first, end int64, partitions []partition) {
 	c.awaitOffsets(partitions, codec.LatestTimestamp, first)
 	v := c.view()
 	for offset := first; offset < end; offset++ {
@@ -241,7 +236,7 @@ func (c *lab) appendRecords(history string, first, end int64, partitions []parti
 	}
 }
 
-func (c *lab) awaitOffsets(partitions []partition, timestamp, want int64) {
+func (c *lossLab) awaitOffsets(partitions []partition, timestamp, want int64) {
 	c.Await(fmt.Sprintf("offset %d at the timestamp %d", want, timestamp), func(context.Context) error {
 		offsets := c.listOffsets(c.view(), partitions, timestamp)
 		for _, p := range partitions {
@@ -253,14 +248,14 @@ func (c *lab) awaitOffsets(partitions []partition, timestamp, want int64) {
 	})
 }
 
-func (c *lab) copySlots(slots []*slot, end int64) {
+func (c *lossLab) copySlots(slots []*slot, end int64) {
 	for _, s := range slots {
 		s.copies[end] = c.copyDirectory(replicaNodes[0], s.partition)
 	}
 }
 
 // copyDirectory returns what a kill would leave of a replica, if its broker runs.
-func (c *lab) copyDirectory(node int32, p partition) files {
+func (c *lossLab) copyDirectory(node int32, p partition) files {
 	dir := filepath.Join(c.Node(node).DataDir(), p.String())
 	entries, err := os.ReadDir(dir)
 	c.Must(err)
@@ -277,7 +272,7 @@ func (c *lab) copyDirectory(node int32, p partition) files {
 }
 
 // loseReplicas leaves every partition without a leader, and takes the snapshot.
-func (c *lab) loseReplicas(slots []*slot) {
+func (c *lossLab) loseReplicas(slots []*slot) {
 	c.stop(replicaNodes[2], replicaNodes[1], replicaNodes[0])
 	assignments := map[partition][]int32{}
 	trimmed := map[string]bool{}
@@ -310,5 +305,5 @@ func (c *lab) loseReplicas(slots []*slot) {
 			}
 		}
 	}
-	c.Save(c.Cluster, c.snapshot())
+	c.Save(c.snapshot())
 }

@@ -24,7 +24,7 @@ import (
 const latchName = "TIERGATE_RESTORE_IS_NOT_FINISHED__run_tiergate_prepare_again"
 
 // startInVain starts nodes at the same time. Each must exit with an error that names the latch, and leave its logs alone.
-func (c *lab) startInVain(nodes ...int32) {
+func (c *lossLab) startInVain(nodes ...int32) {
 	c.T.Helper()
 	var ended sync.WaitGroup
 	for _, id := range nodes {
@@ -46,7 +46,7 @@ func (c *lab) startInVain(nodes ...int32) {
 }
 
 // logFiles describes the partition directories of a node, and its checkpoints that are not empty.
-func (c *lab) logFiles(node int32) map[string]string {
+func (c *lossLab) logFiles(node int32) map[string]string {
 	found := map[string]string{}
 	c.Must(filepath.WalkDir(c.Node(node).DataDir(), func(path string, entry fs.DirEntry, err error) error {
 		if err != nil {
@@ -66,7 +66,7 @@ func (c *lab) logFiles(node int32) map[string]string {
 	return found
 }
 
-func (c *lab) wantLogFiles(node int32, want map[string]string) {
+func (c *lossLab) wantLogFiles(node int32, want map[string]string) {
 	c.T.Helper()
 	if got := c.logFiles(node); !maps.Equal(got, want) {
 		c.T.Errorf("the logs of node %d have changed from\n%s\nto\n%s", node, abridged(fmt.Sprint(want)), abridged(fmt.Sprint(got)))
@@ -77,7 +77,7 @@ func (c *lab) wantLogFiles(node int32, want map[string]string) {
 var smallCluster = map[string]string{"broker.session.timeout.ms": "15000"}
 
 // writeOrders creates a topic with one partition, and writes the offsets below end.
-func (c *lab) writeOrders(replicas []int32, end int64) partition {
+func (c *lossLab) writeOrders(replicas []int32, end int64) partition {
 	orders := partition{"orders", 0}
 	c.move(metadataPartition, survivor)
 	configs := c.smallSegments()
@@ -88,7 +88,7 @@ func (c *lab) writeOrders(replicas []int32, end int64) partition {
 }
 
 // wantRecords checks that the leader delivers the original records below end, and that all remote segments are there.
-func (c *lab) wantRecords(p partition, end int64) {
+func (c *lossLab) wantRecords(p partition, end int64) {
 	c.T.Helper()
 	want := map[int64]string{}
 	for offset := range end {
@@ -106,7 +106,7 @@ func (c *lab) wantRecords(p partition, end int64) {
 }
 
 // wantRecordsOfBoth is wantRecords with each of two replicas as the leader.
-func (c *lab) wantRecordsOfBoth(p partition, end int64) {
+func (c *lossLab) wantRecordsOfBoth(p partition, end int64) {
 	c.T.Helper()
 	c.Await("a full ISR", func(context.Context) error {
 		if isr := c.view().partitions[p].ISR; len(isr) != 2 {
@@ -135,7 +135,7 @@ func TestLatch(t *testing.T) {
 			c.stop(wiped, rolledBack, survivor)
 			c.rollBack(rolledBack, orders, old)
 			disks := c.giveTwoNewDisks(wiped)
-			c.Save(c.Cluster, c.snapshot())
+			c.Save(c.snapshot())
 
 			begin := func(t *testing.T) *operator {
 				c.T = t
@@ -236,7 +236,7 @@ func TestOnlyAFutureLogIsLeft(t *testing.T) {
 func (op *operator) wantCheck(code int, text string) {
 	op.T.Helper()
 	op.Await(text, func(context.Context) error {
-		run := op.Shell(stand.ShellLine("tiergate", "replicas", "-b", op.Node(survivor).Address(), "--read"))
+		run := op.Tiergate("replicas", "-b", op.Node(survivor).Address(), "--read")
 		if run.ExitCode != code || !strings.Contains(run.Stdout, text) {
 			return fmt.Errorf("got %v", run)
 		}
@@ -245,7 +245,7 @@ func (op *operator) wantCheck(code int, text string) {
 }
 
 // rollBack puts an older copy of a partition on the disk of a stopped node, as if the disk were a snapshot.
-func (c *lab) rollBack(node int32, p partition, old files) {
+func (c *lossLab) rollBack(node int32, p partition, old files) {
 	logDir := c.Node(node).DataDir()
 	for _, name := range []string{p.String(), ".kafka_cleanshutdown", "recovery-point-offset-checkpoint", "replication-offset-checkpoint"} {
 		c.Must(os.RemoveAll(filepath.Join(logDir, name)))
@@ -257,7 +257,7 @@ func (c *lab) rollBack(node int32, p partition, old files) {
 }
 
 // giveTwoNewDisks returns the log directories, which are not formatted.
-func (c *lab) giveTwoNewDisks(node int32) []string {
+func (c *lossLab) giveTwoNewDisks(node int32) []string {
 	n := c.Node(node)
 	disks := []string{filepath.Join(n.DataDir(), "a"), filepath.Join(n.DataDir(), "b")}
 	c.Must(os.RemoveAll(n.DataDir()))

@@ -31,7 +31,7 @@ func TestLeftoverSegment(t *testing.T) {
 	p := partition{config.name(), 0}
 	only := []partition{p}
 	s := &slot{partition: p, config: config, crossing: aborted, replicas: assignments[0], copies: map[int64]files{}}
-	tb := &table{lab: launch(t, kafka.Kafka39, spare, nil), slots: []*slot{s}}
+	tb := &table{lossLab: launch(t, kafka.Kafka39, spare, nil), slots: []*slot{s}}
 	tb.donors = tb.writeHistory(tb.slots)
 	tc := testCase{s, [3]state{absent, short, absent}}
 	tb.begin([]testCase{tc})
@@ -59,7 +59,7 @@ func TestLeftoverSegment(t *testing.T) {
 		}
 	}
 
-	op := newOperator(tb.lab, only)
+	op := newOperator(tb.lossLab, only)
 	repaired := tb.conclude(nil, op.finish)[p]
 	t.Logf("Kafka alone:\n%sAfter the repair:\n%sThe operator:\n  %s", alone, repaired, strings.Join(op.diary[p], "\n  "))
 	for _, f := range append(outages, writeLost, stuckStable) {

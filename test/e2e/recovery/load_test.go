@@ -61,7 +61,7 @@ type load struct {
 	written      map[partition]int
 }
 
-func (c *lab) startLoad() *load {
+func (c *lossLab) startLoad() *load {
 	var partitions []partition
 	for _, isTiered := range []bool{true, false} {
 		for _, minISR := range []string{"1", "2"} {

@@ -54,7 +54,7 @@ func turnLabel(turn int) string { return fmt.Sprint("turn", turn) }
 
 // observer watches the cases of one run. Some of them never recover, so no wait can be for all of them.
 type observer struct {
-	*lab
+	*lossLab
 	// promised are the partitions that must recover. They get more time.
 	promised map[partition]bool
 	// stuck are the partitions for which a wait has ended in vain. Nothing waits for them again.
@@ -186,7 +186,7 @@ func (o *observer) takeTurn(number int, partitions []partition) map[partition]*t
 
 // readAll reads over several connections. A request can be for one partition only, since brokers before 4.2 read
 // remote storage for just one partition of a request.
-func (c *lab) readAll(v view, partitions []partition) map[partition]reading {
+func (c *lossLab) readAll(v view, partitions []partition) map[partition]reading {
 	const connections = 6
 	starts := c.listOffsets(v, partitions, codec.EarliestTimestamp)
 	readings := make([]reading, len(partitions))
@@ -214,7 +214,7 @@ func (c *lab) readAll(v view, partitions []partition) map[partition]reading {
 
 // read fetches with read_committed up to the last stable offset, and with read_uncommitted from there on. A response
 // to read_committed has the aborted records too, so each response shows what both kinds of consumer get.
-func (c *lab) read(client *kgo.Client, v view, p partition, logStart int64) reading {
+func (c *lossLab) read(client *kgo.Client, v view, p partition, logStart int64) reading {
 	r := reading{logStart: logStart, uncommitted: map[int64]string{}, committed: map[int64]string{}}
 	level := kgo.ReadCommitted()
 	for offset := logStart; ; {
@@ -252,7 +252,7 @@ func collect(labels map[int64]string, resp *kmsg.FetchResponseTopicPartition, of
 	return next
 }
 
-func (c *lab) fetch(
+func (c *lossLab) fetch(
 	client *kgo.Client, v view, p partition, offset int64, level kgo.IsolationLevel,
 ) (*kmsg.FetchResponseTopicPartition, error) {
 	if v.leader(p) <= 0 {
@@ -268,7 +268,7 @@ func (c *lab) fetch(
 }
 
 // originalSegments returns the base offsets of the segments of the snapshot that are still in remote storage, each once.
-func (c *lab) originalSegments(partitions []partition) map[partition][]int64 {
+func (c *lossLab) originalSegments(partitions []partition) map[partition][]int64 {
 	saved := filepath.Join(string(c.snapshot()), "remote")
 	segments := map[partition][]int64{}
 	for _, p := range partitions {

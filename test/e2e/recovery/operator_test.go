@@ -23,16 +23,16 @@ type result struct {
 	HeldBack   bool          `json:"held_back"`
 	StartOrder int           `json:"start_order"`
 	Rows       []recoveryRow `json:"recovery"`
-	Next       []step        `json:"next"`
+	Next       []stand.Step  `json:"next"`
 	// BeyondRemote is nil if it is unknown.
-	BeyondRemote *int64 `json:"records_beyond_remote"`
-	Latched      bool   `json:"latched"`
-	Undo         *step  `json:"undo"`
+	BeyondRemote *int64      `json:"records_beyond_remote"`
+	Latched      bool        `json:"latched"`
+	Undo         *stand.Step `json:"undo"`
 
 	Dropped     []droppedRow  `json:"dropped"`
 	NotCompared []recoveryRow `json:"not_compared"`
 	Groups      []groupRow    `json:"groups_ahead"`
-	Optional    []step        `json:"optional_steps"`
+	Optional    []stand.Step  `json:"optional_steps"`
 }
 
 // mayHave returns how many records the broker may have beyond remote storage.
@@ -72,12 +72,6 @@ func (r recoveryRow) String() string {
 		r.Local, end, r.Action, r.Hold, r.Reason, r.MayLead, r.StartOrder)
 }
 
-type step struct {
-	Do, Text, Command string
-	Nodes             []int32
-	Flags             []string
-}
-
 // These limits end a procedure that goes in circles.
 const (
 	maxRunsBeforeStart = 8
@@ -86,7 +80,7 @@ const (
 
 // operator is the person who recovers the brokers. It knows nothing about the cases but what tiergate prints.
 type operator struct {
-	*lab
+	*lossLab
 	partitions []partition
 	// unseen is a node that the operator lists in --checked, although the command has never run there, or 0.
 	unseen int32
@@ -109,9 +103,9 @@ type operator struct {
 	controllerStarts int
 }
 
-func newOperator(c *lab, partitions []partition) *operator {
+func newOperator(c *lossLab, partitions []partition) *operator {
 	return &operator{
-		lab: c, partitions: partitions, latest: map[int32]result{},
+		lossLab: c, partitions: partitions, latest: map[int32]result{},
 		chosen: map[partition]bool{}, overruled: map[partition]bool{}, abortPrinted: map[partition]bool{},
 		reset: map[subscription]bool{}, diary: map[partition][]string{},
 	}
@@ -155,10 +149,9 @@ func (op *operator) stopBroker(node int32) {
 }
 
 func (op *operator) runPrepare(node int32, flags ...string) kafka.Result {
-	words := append([]string{"tiergate", "prepare", op.Node(node).PropertiesPath(), "-b", op.Node(survivor).Address()}, flags...)
-	run := op.Shell(stand.ShellLine(words...))
+	run := op.Prepare(node, survivor, flags...)
 	if run.ExitCode != 0 && run.ExitCode != 2 {
-		op.T.Fatalf("%v: %v", words, run)
+		op.T.Fatalf("prepare on node %d %v: %v", node, flags, run)
 	}
 	return run
 }
@@ -293,7 +286,7 @@ func (op *operator) withChecked(node int32, flags []string) []string {
 }
 
 // checkPrinted checks that people read the same commands that the JSON has.
-func (op *operator) checkPrinted(node int32, flags []string, steps []step) {
+func (op *operator) checkPrinted(node int32, flags []string, steps []stand.Step) {
 	text := op.runPrepare(node, flags...).Stdout
 	op.T.Logf("its text:\n%s", abridged(text))
 	for _, s := range steps {

@@ -64,7 +64,7 @@ func (r reader) hasRead(offset int64, record string) bool {
 	return record == label(r.history, offset) || r.history == olderLabel && offset < 2 && record == label(originalLabel, offset)
 }
 
-func (c *lab) commitReaders(slots []*slot) {
+func (c *lossLab) commitReaders(slots []*slot) {
 	c.createTopic("__consumer_offsets", map[string]string{"cleanup.policy": "compact"}, []int32{survivor})
 	for _, r := range readers {
 		offsets := kadm.Offsets{}
@@ -75,11 +75,11 @@ func (c *lab) commitReaders(slots []*slot) {
 	}
 }
 
-func (c *lab) commit(group string, offsets kadm.Offsets) {
+func (c *lossLab) commit(group string, offsets kadm.Offsets) {
 	c.Await("a commit of "+group, func(ctx context.Context) error { return kadm.NewClient(c.client).CommitAllOffsets(ctx, group, offsets) })
 }
 
-func (c *lab) committed(group string) (offsets kadm.Offsets) {
+func (c *lossLab) committed(group string) (offsets kadm.Offsets) {
 	c.Await("the offsets of "+group, func(ctx context.Context) error {
 		fetched, err := kadm.NewClient(c.client).FetchOffsets(ctx, group)
 		offsets = fetched.Offsets()
@@ -144,7 +144,7 @@ type position struct{ offset, start, end int64 }
 
 // positions returns where each reader continues in each partition that has a leader. A commit with an epoch is cut back
 // to the end of that epoch. Source: SubscriptionState.maybeCompleteValidation.
-func (c *lab) positions(partitions []partition) map[subscription]position {
+func (c *lossLab) positions(partitions []partition) map[subscription]position {
 	v := c.view()
 	starts := c.listOffsets(v, partitions, codec.EarliestTimestamp)
 	ends := c.listOffsets(v, partitions, codec.LatestTimestamp)
@@ -172,7 +172,7 @@ func (c *lab) positions(partitions []partition) map[subscription]position {
 }
 
 // endOfEpoch returns -1 if the leader knows no such epoch. A consumer then follows auto.offset.reset.
-func (c *lab) endOfEpoch(p partition, epoch int32) (end int64) {
+func (c *lossLab) endOfEpoch(p partition, epoch int32) (end int64) {
 	rows := []lookup.Row{{Partition: lookup.Partition(p), LeaderEpoch: -1, At: int64(epoch)}}
 	c.Await(fmt.Sprint("the end of an epoch of ", p), func(ctx context.Context) error {
 		ends, err := lookup.EpochEnds(ctx, c.client, rows)

@@ -197,7 +197,7 @@ func TestTable(t *testing.T) {
 
 // table runs scenes on one cluster.
 type table struct {
-	*lab
+	*lossLab
 	slots    []*slot
 	donors   donors
 	scenes   []scene
@@ -208,7 +208,7 @@ type table struct {
 
 func newTable(t *testing.T, version string, perCombination int) *table {
 	tb := &table{
-		lab: launch(t, version, spare, nil), slots: newSlots(perCombination),
+		lossLab: launch(t, version, spare, nil), slots: newSlots(perCombination),
 		verdicts: tally{}, controls: map[string]map[partition]*outcome{},
 	}
 	tb.donors = tb.writeHistory(tb.slots)
@@ -224,7 +224,7 @@ func (tb *table) runAll(t *testing.T) {
 func (tb *table) run(t *testing.T, sc scene) tally {
 	tb.T = t
 	cases := layout(tb.slots, sc.layout)
-	op := newOperator(tb.lab, partitionsOf(tb.slots))
+	op := newOperator(tb.lossLab, partitionsOf(tb.slots))
 	tb.begin(cases)
 	followed := where(sc.play(op, cases, sc.order), func(partition) bool { return true })
 	outcomes := tb.conclude(followed, op.finish)
@@ -302,7 +302,7 @@ func (tb *table) begin(cases []testCase) {
 func (tb *table) conclude(promised map[partition]bool, finish func()) map[partition]*outcome {
 	began := time.Now()
 	partitions := partitionsOf(tb.slots)
-	o := &observer{lab: tb.lab, promised: promised, stuck: map[partition]bool{}}
+	o := &observer{lossLab: tb.lossLab, promised: promised, stuck: map[partition]bool{}}
 	o.awaitFullISRs(partitions)
 	o.abortOpenTransaction(partitionsOf(tb.slots, open))
 	finish()

@@ -52,7 +52,7 @@ func (v view) byLeader(partitions []partition) map[int32]map[string][]int32 {
 	return groups
 }
 
-func (c *lab) view() view {
+func (c *lossLab) view() view {
 	var resp *kmsg.MetadataResponse
 	c.Await("metadata", func(context.Context) (err error) {
 		resp, err = kmsg.NewPtrMetadataRequest().RequestWith(c.Ctx, broker(c.client, survivor))
@@ -71,7 +71,7 @@ func (c *lab) view() view {
 	return v
 }
 
-func (c *lab) awaitFenced(node int32) {
+func (c *lossLab) awaitFenced(node int32) {
 	c.Await(fmt.Sprintf("node %d to be fenced", node), func(context.Context) error {
 		if brokers := c.view().brokers; slices.Contains(brokers, node) {
 			return fmt.Errorf("the brokers are %v", brokers)
@@ -81,13 +81,13 @@ func (c *lab) awaitFenced(node int32) {
 }
 
 // createTopic creates a topic with one partition for each assignment.
-func (c *lab) createTopic(name string, configs map[string]string, assignments ...[]int32) {
+func (c *lossLab) createTopic(name string, configs map[string]string, assignments ...[]int32) {
 	topic := cluster.Topic{Name: name, Replicas: assignments, Configs: configs}
 	c.Must(cluster.Create(c.Ctx, broker(c.client, survivor), topic))
 }
 
 // reassign requests new lists of replicas.
-func (c *lab) reassign(assignments map[partition][]int32) error {
+func (c *lossLab) reassign(assignments map[partition][]int32) error {
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	topics := map[string][]kmsg.AlterPartitionAssignmentsRequestTopicPartition{}
 	for p, replicas := range assignments {
@@ -104,7 +104,7 @@ func (c *lab) reassign(assignments map[partition][]int32) error {
 }
 
 // move makes a node the only replica of a partition.
-func (c *lab) move(p partition, node int32) {
+func (c *lossLab) move(p partition, node int32) {
 	c.Must(c.reassign(map[partition][]int32{p: {node}}))
 	c.Await(fmt.Sprintf("%s on node %d", p, node), func(context.Context) error {
 		if got := c.view().partitions[p]; len(got.Replicas) != 1 || got.Leader != node {
@@ -115,7 +115,7 @@ func (c *lab) move(p partition, node int32) {
 }
 
 // requestElections does not return the result for each partition. The caller looks at the leaders.
-func (c *lab) requestElections(how kadm.ElectLeadersHow, partitions []partition) error {
+func (c *lossLab) requestElections(how kadm.ElectLeadersHow, partitions []partition) error {
 	var set kadm.TopicsSet
 	for _, p := range partitions {
 		set.Add(p.Topic, p.Index)
@@ -125,7 +125,7 @@ func (c *lab) requestElections(how kadm.ElectLeadersHow, partitions []partition)
 
 // passLeadership makes the next replica of each partition its leader. If that replica is not in the ISR, the one after
 // it leads. A partition whose ISR has only the leader stays as it is.
-func (c *lab) passLeadership(partitions []partition) {
+func (c *lossLab) passLeadership(partitions []partition) {
 	v := c.view()
 	assignments := map[partition][]int32{}
 	for _, p := range partitions {
@@ -156,7 +156,7 @@ func (c *lab) passLeadership(partitions []partition) {
 }
 
 // listOffsets returns the offsets at a timestamp. A partition whose leader returns an error is not in the result.
-func (c *lab) listOffsets(v view, partitions []partition, timestamp int64) map[partition]int64 {
+func (c *lossLab) listOffsets(v view, partitions []partition, timestamp int64) map[partition]int64 {
 	offsets := map[partition]int64{}
 	for leader, topics := range v.byLeader(partitions) {
 		req := kmsg.NewPtrListOffsetsRequest()
@@ -186,7 +186,7 @@ func (c *lab) listOffsets(v view, partitions []partition, timestamp int64) map[p
 }
 
 // produce writes the same record to each partition with acks=all, and returns the offsets of those that were acknowledged.
-func (c *lab) produce(v view, partitions []partition, value []byte) map[partition]int64 {
+func (c *lossLab) produce(v view, partitions []partition, value []byte) map[partition]int64 {
 	// A write is never repeated, so it must not use a connection that ended with a broker's restart.
 	client := c.newClient()
 	defer client.Close()

@@ -106,15 +106,15 @@ func TestResetsSkipNoRecord(t *testing.T) {
 }
 
 // loseDisks stops nodes in order, and leaves them with empty, formatted disks.
-func (c *lab) loseDisks(nodes ...int32) {
+func (c *lossLab) loseDisks(nodes ...int32) {
 	c.stop(nodes...)
 	for _, node := range nodes {
-		c.Must(c.Node(node).Wipe(c.Ctx))
+		c.WipeNode(node)
 	}
 }
 
 // consumeWithJava returns the labels of at most that many records. It commits offsets with their leader epochs.
-func (c *lab) consumeWithJava(group string, records int) []string {
+func (c *lossLab) consumeWithJava(group string, records int) []string {
 	tool := kafka.Tool{Class: "org.apache.kafka.tools.consumer.ConsoleConsumer", Args: []string{
 		"--bootstrap-server", c.Node(survivor).Address(), "--include", "orders|payments", "--group", group, "--from-beginning",
 		"--max-messages", fmt.Sprint(records), "--timeout-ms", "60000",
@@ -123,11 +123,11 @@ func (c *lab) consumeWithJava(group string, records int) []string {
 }
 
 // consumeWithKcat returns the labels up to the end of both topics. librdkafka commits leader epochs only from version 2.1 on.
-func (c *lab) consumeWithKcat(group string, _ int) []string {
+func (c *lossLab) consumeWithKcat(group string, _ int) []string {
 	return c.labelsFrom("kcat", "-b", c.Node(survivor).Address(), "-X", "auto.offset.reset=earliest", "-e", "-G", group, "orders", "payments")
 }
 
-func (c *lab) labelsFrom(words ...string) []string {
+func (c *lossLab) labelsFrom(words ...string) []string {
 	run := c.Shell(stand.ShellLine(words...))
 	if run.ExitCode != 0 {
 		c.T.Fatal(abridged(run.String()))

@@ -53,7 +53,7 @@ func TestDisksThatReturn(t *testing.T) {
 }
 
 // createTiered creates topics whose disks keep all records for the time of a test.
-func (c *lab) createTiered(replicas []int32, partitions ...partition) {
+func (c *lossLab) createTiered(replicas []int32, partitions ...partition) {
 	configs := c.smallSegments()
 	configs["remote.storage.enable"] = "true"
 	configs["local.retention.ms"] = "86400000"
@@ -62,7 +62,7 @@ func (c *lab) createTiered(replicas []int32, partitions ...partition) {
 	}
 }
 
-func (c *lab) deleteTopics(partitions ...partition) {
+func (c *lossLab) deleteTopics(partitions ...partition) {
 	for _, p := range partitions {
 		_, err := kadm.NewClient(c.client).DeleteTopic(c.Ctx, p.Topic)
 		c.Must(err)
@@ -71,7 +71,7 @@ func (c *lab) deleteTopics(partitions ...partition) {
 
 // writeAcrossASnapshot writes up to an offset, takes a snapshot of node 2, and writes until uploadedEnd is uploaded.
 // It returns the function that puts the snapshot back.
-func (c *lab) writeAcrossASnapshot(partitions []partition, from, snapshotAt, uploadedEnd int64) (rollBack func()) {
+func (c *lossLab) writeAcrossASnapshot(partitions []partition, from, snapshotAt, uploadedEnd int64) (rollBack func()) {
 	c.appendRecords(originalLabel, from, snapshotAt, partitions)
 	old := map[partition]files{}
 	for _, p := range partitions {
@@ -87,7 +87,7 @@ func (c *lab) writeAcrossASnapshot(partitions []partition, from, snapshotAt, upl
 }
 
 // wantOffsets checks that the leader delivers exactly the original records from first up to end.
-func (c *lab) wantOffsets(p partition, first, end int64) {
+func (c *lossLab) wantOffsets(p partition, first, end int64) {
 	c.T.Helper()
 	want := map[int64]string{}
 	for offset := first; offset < end; offset++ {
@@ -104,7 +104,7 @@ func (c *lab) wantOffsets(p partition, first, end int64) {
 }
 
 // wantSnapshotOnBoth checks that each replica, as leader, has the records of the snapshot.
-func (c *lab) wantSnapshotOnBoth(partitions []partition) {
+func (c *lossLab) wantSnapshotOnBoth(partitions []partition) {
 	c.T.Helper()
 	c.awaitFullISRs(partitions)
 	for range 2 {
@@ -194,7 +194,7 @@ func (op *operator) restoreDeletionsAndTransactions() {
 	op.wantOffsets(both[1], logStart, snapshotAt)
 
 	check := func(p partition) kafka.Result {
-		return op.Shell(stand.ShellLine("tiergate", "replicas", "-b", op.Node(survivor).Address(), "--read", "--topic", p.Topic))
+		return op.Tiergate("replicas", "-b", op.Node(survivor).Address(), "--read", "--topic", p.Topic)
 	}
 	op.Await("the check of a partition whose transaction has its marker", func(context.Context) error {
 		if run := check(below); run.ExitCode != 0 || strings.Contains(run.Stdout, "transactions") {
@@ -210,7 +210,7 @@ func (op *operator) restoreDeletionsAndTransactions() {
 }
 
 // deleteRecords waits until the remote segment at offset 0 is deleted too.
-func (c *lab) deleteRecords(partitions []partition, logStart int64) {
+func (c *lossLab) deleteRecords(partitions []partition, logStart int64) {
 	var offsets kadm.Offsets
 	for _, p := range partitions {
 		offsets.AddOffset(p.Topic, p.Index, logStart, -1)

@@ -186,7 +186,7 @@ func (f files) tear() {
 }
 
 // install puts the replicas of all cases into the log directories. No broker finds a mark of a clean shutdown.
-func (c *lab) install(cases []testCase, d donors) {
+func (c *lossLab) install(cases []testCase, d donors) {
 	for i, node := range replicaNodes {
 		logDir := c.Node(node).DataDir()
 		checkpoints := map[string][]string{}

@@ -22,7 +22,7 @@ func TestAbortedTransaction(t *testing.T) {
 		Version: kafka.Kafka44, Mode: replication.Off,
 		Properties: map[string]string{replication.LastTieredOffset: "true"},
 	})
-	c.run("Kafka's own KIP-1023 delivers aborted records", func(c *lab) {
+	c.run("Kafka's own KIP-1023 delivers aborted records", func(c *proxiedLab) {
 		p := rebuildAcrossAbort(c, "native")
 		if got := c.segments(2, p)[0]; got != 2803 {
 			c.T.Errorf("the follower's log starts at %d, want 2803", got)
@@ -37,16 +37,16 @@ func TestAbortedTransaction(t *testing.T) {
 			c.T.Errorf("read_committed delivers %d records, want 3003 with the aborted ones: has Kafka fixed this?", len(got))
 		}
 	})
-	c.run("tiergate keeps them hidden", func(c *lab) {
-		c.Must(c.SetMode(c.Ctx, replication.Always))
+	c.run("tiergate keeps them hidden", func(c *proxiedLab) {
+		c.Must(c.proxies.SetMode(c.Ctx, replication.Always))
 		p := rebuildAcrossAbort(c, "guarded")
 		c.wantDecision(p, 2, "aborted_transaction", 1200)
 		c.elect([]*partition{p}, 2)
 		c.wantRecords(p)
 	})
 	for _, mode := range []replication.Mode{replication.Always, replication.Off} {
-		c.run("no remote segment before the local start/"+string(mode), func(c *lab) {
-			c.Must(c.SetMode(c.Ctx, mode))
+		c.run("no remote segment before the local start/"+string(mode), func(c *proxiedLab) {
+			c.Must(c.proxies.SetMode(c.Ctx, mode))
 			c.mode = mode
 			whollyLocalAboveZero(c)
 		})
@@ -55,7 +55,7 @@ func TestAbortedTransaction(t *testing.T) {
 
 // whollyLocalAboveZero has a follower with KIP-1023 that must not start at X. It would look for a remote
 // segment at any other offset too, and the leader's local start has none before it.
-func whollyLocalAboveZero(c *lab) {
+func whollyLocalAboveZero(c *proxiedLab) {
 	p := c.createTopic("local-"+string(c.mode), 1, smallSegment, 1)[0]
 	c.fill(p, 9, smallBatch, smallRecord)
 	w, err := c.transactionalProducer(p)
@@ -84,7 +84,7 @@ func whollyLocalAboveZero(c *lab) {
 
 // rebuildAcrossAbort writes 3,000 records, and a transaction of 3 that begins in the last uploaded
 // segment and is aborted in the active one. Then it wipes broker 2 and waits until that is in sync.
-func rebuildAcrossAbort(c *lab, topic string) *partition {
+func rebuildAcrossAbort(c *proxiedLab, topic string) *partition {
 	const batch, size = 100, 2500 // a segment holds four such batches
 	all := c.createTopic(topic, 1, 1<<20, 1, 2)
 	p := all[0]

@@ -73,7 +73,7 @@ var faults = []struct {
 		c.addReplicas()
 		for range 6 {
 			c.pause(time.Second)
-			gate := c.Gate(2 + c.random.Int32N(3))
+			gate := c.proxies.Gate(2 + c.random.Int32N(3))
 			gate.Kill()
 			c.electSome()
 			c.Must(gate.Start(c.Ctx))
@@ -82,7 +82,7 @@ var faults = []struct {
 	{"a consumer quota", func(c *chaos, id int32) {
 		defer c.limitConsumers(id, 200)()
 		c.addReplicas()
-		c.awaitAllInSync()
+		c.AwaitFullISRs(c.Brokers())
 	}},
 	{"clean elections during writes", func(c *chaos, _ int32) {
 		c.addReplicas()
@@ -99,10 +99,10 @@ func historiesWithFaults(f *faulty, topic string, partitions int32, n int) {
 	c := &chaos{faulty: f, random: rand.New(rand.NewPCG(seed, 0)), all: f.createTopic(topic, partitions, smallSegment, 2, 3, 4)}
 	c.replicas, c.remote, c.starts = make([][]int32, partitions), make([][]int64, partitions), make([][]int64, partitions)
 	for _, p := range c.all {
-		c.histories = append(c.histories, newHistory(f.lab, p, seed))
+		c.histories = append(c.histories, newHistory(f.proxiedLab, p, seed))
 	}
-	each(f.lab, c.histories, func(h *history) error {
-		return errors.Join(h.addProducers(f.lab), h.advance(4), h.endTransactions())
+	each(f.proxiedLab, c.histories, func(h *history) error {
+		return errors.Join(h.addProducers(f.proxiedLab), h.advance(4), h.endTransactions())
 	})
 	f.deleteLocally(c.all, 2, 3, 4)
 	c.observe()
@@ -117,7 +117,7 @@ func historiesWithFaults(f *faulty, topic string, partitions int32, n int) {
 		faults[i].hit(c, id)
 		c.observe()
 	}
-	each(f.lab, c.histories, (*history).endTransactions)
+	each(f.proxiedLab, c.histories, (*history).endTransactions)
 	c.verify()
 }
 
@@ -126,7 +126,7 @@ func (c *chaos) pause(most time.Duration) {
 }
 
 func (c *chaos) write(least int) {
-	each(c.lab, c.histories, func(h *history) error { return h.advance(least) })
+	each(c.proxiedLab, c.histories, func(h *history) error { return h.advance(least) })
 }
 
 // state returns the partitions as the steady broker sees them.
@@ -144,7 +144,7 @@ func (c *chaos) state() (all []kmsg.MetadataResponseTopicPartition) {
 func (c *chaos) observe() {
 	c.T.Helper()
 	c.sync()
-	c.awaitAllInSync()
+	c.AwaitFullISRs(c.Brokers())
 	for i, got := range c.state() {
 		p := c.all[i]
 		p.leader, c.replicas[i] = got.Leader, got.Replicas
@@ -231,24 +231,24 @@ func (c *chaos) killBroker(id int32, meanwhile func()) {
 	c.pause(1500 * time.Millisecond)
 	c.Node(id).Kill()
 	meanwhile()
-	c.Must(c.Node(id).Start(c.Ctx))
+	c.StartNode(id)
 }
 
 // unclean stops a broker, writes on, adds replicas, stops the two others, and lets the first one lead.
 func (c *chaos) unclean(id int32) {
-	each(c.lab, c.histories, (*history).endTransactions)
+	each(c.proxiedLab, c.histories, (*history).endTransactions)
 	var lagging []*partition
 	for i, p := range c.all {
 		if slices.Contains(c.replicas[i], id) {
 			lagging = append(lagging, p)
 		}
 	}
-	c.Must(c.Node(id).Stop(c.Ctx))
+	c.StopNode(id)
 	c.sync()
 	for i, got := range c.state() {
 		c.all[i].leader = got.Leader
 	}
-	each(c.lab, c.histories, func(h *history) error {
+	each(c.proxiedLab, c.histories, func(h *history) error {
 		h.producers = h.producers[:1] // the others would have sequence numbers that the next leader has not seen
 		return h.advance(10)
 	})
@@ -268,9 +268,9 @@ func (c *chaos) unclean(id int32) {
 		c.Must(c.AwaitISR(c.Ctx, other, c.all[0].topic))
 	}
 	for _, other := range others {
-		c.Must(c.Node(other).Stop(c.Ctx))
+		c.StopNode(other)
 	}
-	c.Must(c.Node(id).Start(c.Ctx))
+	c.StartNode(id)
 	c.cuts = map[*partition]cut{}
 	for _, p := range lagging {
 		c.cuts[p] = cut{to: p.end, remote: c.remoteSegments(p)}
@@ -282,7 +282,7 @@ func (c *chaos) unclean(id int32) {
 	}
 	c.Must(c.StartNodes(c.Ctx))
 	c.observe()
-	each(c.lab, c.histories, func(h *history) error { return h.addProducers(c.lab) })
+	each(c.proxiedLab, c.histories, func(h *history) error { return h.addProducers(c.proxiedLab) })
 }
 
 // verify has each broker lead all partitions in turn.
@@ -322,8 +322,8 @@ func (c *chaos) verify() {
 		})
 		c.observe()
 		// The leader has then set its log start from the remote log, and could have deleted segments.
-		each(c.lab, c.all, func(p *partition) error { return c.reaches(id, p, codec.LatestTieredTimestamp, 0) })
-		each(c.lab, c.all, func(p *partition) error {
+		each(c.proxiedLab, c.all, func(p *partition) error { return c.reaches(id, p, codec.LatestTieredTimestamp, 0) })
+		each(c.proxiedLab, c.all, func(p *partition) error {
 			if start, err := c.offset(c.Ctx, id, p, codec.EarliestTimestamp); err != nil || start != 0 {
 				return fmt.Errorf("%v: broker %d has the log start %d: %w", p, id, start, err)
 			}

@@ -29,12 +29,12 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(stand.Main(m, []string{kafka.Kafka41, kafka.Kafka44})) }
 
-// lab is brokers from 1 on, each behind its tiergate. Methods without an error result fail the test.
-type lab struct {
-	*replication.Cluster
-	stand.Base
-	client *kgo.Client
-	mode   replication.Mode
+// proxiedLab is brokers from 1 on, each behind its tiergate.
+type proxiedLab struct {
+	stand.Lab
+	proxies *replication.Cluster
+	client  *kgo.Client
+	mode    replication.Mode
 	// remote is the folder of remote storage, if it is not the launcher's.
 	remote string
 	// keepsTopics is for tests that stop brokers. A leader that is deleting a topic would wait for the stopped ones.
@@ -43,9 +43,9 @@ type lab struct {
 	metadataLost bool
 }
 
-func launch(t *testing.T, o replication.Options) *lab {
+func launch(t testing.TB, o replication.Options) *proxiedLab {
 	t.Helper()
-	c := &lab{Base: stand.NewBase(t), mode: o.Mode}
+	c := &proxiedLab{Lab: stand.NewLab(t), mode: o.Mode}
 	c.Timeout = *waitFlag
 	properties := map[string]string{
 		"remote.log.manager.copier.thread.pool.size": "16", // an upload mostly waits for its metadata
@@ -56,14 +56,15 @@ func launch(t *testing.T, o replication.Options) *lab {
 	maps.Copy(properties, o.Properties)
 	o.Binary, o.Properties, o.YAML = stand.Binary(), properties, "log: {format: json}"
 	var err error
-	c.Cluster, err = replication.Launch(c.Ctx, o)
+	c.proxies, err = replication.Launch(c.Ctx, o)
 	c.Must(err)
-	t.Cleanup(c.Close)
+	t.Cleanup(c.proxies.Close)
+	c.Cluster = c.proxies.Cluster
 	c.InstallCommands(c.Jars(), t.TempDir())
 	t.Cleanup(func() {
 		for _, n := range c.Brokers() {
 			if id := n.NodeID(); t.Failed() {
-				t.Logf("--- log of broker %d\n%s\n--- log of its tiergate\n%s", id, n.LogTail(), c.Gate(id).LogTail())
+				t.Logf("--- log of broker %d\n%s\n--- log of its tiergate\n%s", id, n.LogTail(), c.proxies.Gate(id).LogTail())
 			}
 		}
 	})
@@ -72,20 +73,12 @@ func launch(t *testing.T, o replication.Options) *lab {
 	versions := kversion.Stable()
 	versions.SetMaxKeyVersion(int16(kmsg.AddPartitionsToTxn), 3)
 	versions.SetMaxKeyVersion(int16(kmsg.EndTxn), 4)
-	c.client, err = c.Client(kgo.MaxVersions(versions))
-	c.Must(err)
-	t.Cleanup(c.client.Close)
+	c.client = c.Connect(kgo.MaxVersions(versions))
 	return c
 }
 
 // run runs a subtest on the same brokers.
-func (c *lab) run(name string, test func(c *lab)) {
-	c.T.Run(name, func(t *testing.T) {
-		sub := *c
-		sub.T = t
-		test(&sub)
-	})
-}
+func (c *proxiedLab) run(name string, test func(c *proxiedLab)) { stand.Subtest(c, name, test) }
 
 var waitFlag = flag.Duration("wait", kafka.WaitTimeout, "the longest wait for a condition")
 
@@ -102,9 +95,9 @@ type decision struct {
 
 // decisions returns the last decision of a leader's tiergate for each partition of a topic. A
 // follower repeats its request until it has read the metadata of the remote segments.
-func (c *lab) decisions(leader int32, topic string) map[int32]decision {
+func (c *proxiedLab) decisions(leader int32, topic string) map[int32]decision {
 	c.T.Helper()
-	log, err := os.ReadFile(c.Gate(leader).LogPath())
+	log, err := os.ReadFile(c.proxies.Gate(leader).LogPath())
 	c.Must(err)
 	last := map[int32]decision{}
 	for line := range bytes.Lines(log) {
@@ -121,7 +114,7 @@ func (c *lab) decisions(leader int32, topic string) map[int32]decision {
 }
 
 // wantDecision checks the last decision for a partition, and that the follower's log starts there.
-func (c *lab) wantDecision(p *partition, follower int32, outcome string, start int64) {
+func (c *proxiedLab) wantDecision(p *partition, follower int32, outcome string, start int64) {
 	c.T.Helper()
 	c.Await("the decision in tiergate's log", func(context.Context) error {
 		if _, ok := c.decisions(p.leader, p.topic)[p.index]; !ok {
@@ -133,13 +126,13 @@ func (c *lab) wantDecision(p *partition, follower int32, outcome string, start i
 		c.T.Errorf("%v: decision %+v, want %s with start %d for replica %d", p, d, outcome, start, follower)
 	}
 	c.wantStart(follower, p, start)
-	counted, err := c.Gate(p.leader).Metric(c.Ctx, "tiergate_replica_bootstrap_partitions_total", `outcome="`+outcome+`"`)
+	counted, err := c.proxies.Gate(p.leader).Metric(c.Ctx, "tiergate_replica_bootstrap_partitions_total", `outcome="`+outcome+`"`)
 	if err != nil || counted == 0 {
 		c.T.Errorf("the metric counts %v with the outcome %s (error %v), want at least 1", counted, outcome, err)
 	}
 }
 
-func (c *lab) wantStart(id int32, p *partition, start int64) {
+func (c *proxiedLab) wantStart(id int32, p *partition, start int64) {
 	c.T.Helper()
 	if got := c.segments(id, p)[0]; got != start {
 		c.T.Errorf("%v: the log of broker %d starts at %d, want %d", p, id, got, start)
@@ -147,7 +140,7 @@ func (c *lab) wantStart(id int32, p *partition, start int64) {
 }
 
 // remoteSegments returns the base offsets of a partition's remote segments in ascending order, each once.
-func (c *lab) remoteSegments(p *partition) []int64 {
+func (c *proxiedLab) remoteSegments(p *partition) []int64 {
 	c.T.Helper()
 	files, err := filepath.Glob(filepath.Join(cmp.Or(c.remote, c.RemoteDir()), "*", p.String()+"-*", "*.log"))
 	c.Must(err)
@@ -160,9 +153,9 @@ func (c *lab) remoteSegments(p *partition) []int64 {
 }
 
 // logged counts the lines of a broker's tiergate about a partition that have all the texts.
-func (c *lab) logged(id int32, p *partition, texts ...string) int {
+func (c *proxiedLab) logged(id int32, p *partition, texts ...string) int {
 	c.T.Helper()
-	log, err := os.ReadFile(c.Gate(id).LogPath())
+	log, err := os.ReadFile(c.proxies.Gate(id).LogPath())
 	c.Must(err)
 	texts, n := append(texts, fmt.Sprintf(`"topic":%q,"partition":%d,`, p.topic, p.index)), 0
 	for line := range strings.Lines(string(log)) {
@@ -173,7 +166,7 @@ func (c *lab) logged(id int32, p *partition, texts ...string) int {
 	return n
 }
 
-func (c *lab) wantLogged(id int32, p *partition, texts ...string) {
+func (c *proxiedLab) wantLogged(id int32, p *partition, texts ...string) {
 	c.T.Helper()
 	c.Await(fmt.Sprintf("%q in the log of tiergate %d", texts, id), func(context.Context) error {
 		if c.logged(id, p, texts...) == 0 {
@@ -184,7 +177,7 @@ func (c *lab) wantLogged(id int32, p *partition, texts ...string) {
 }
 
 // segments returns the base offsets of a replica's local segments in ascending order.
-func (c *lab) segments(id int32, p *partition) []int64 {
+func (c *proxiedLab) segments(id int32, p *partition) []int64 {
 	c.T.Helper()
 	files, err := filepath.Glob(filepath.Join(c.Node(id).DataDir(), p.String(), "*.log"))
 	if len(files) == 0 {
@@ -200,37 +193,15 @@ func (c *lab) segments(id int32, p *partition) []int64 {
 
 // request sends a request to a broker on a connection of its own. A broker serves one request of a
 // connection at a time, so writes with acks=all on a shared one would wait for each other.
-func (c *lab) request(ctx context.Context, id int32, req kmsg.Request, version int16) (kmsg.Response, error) {
+func (c *proxiedLab) request(ctx context.Context, id int32, req kmsg.Request, version int16) (kmsg.Response, error) {
 	return cluster.AtVersion(cluster.Address(c.Node(id).Address()), version).Request(ctx, req)
 }
 
 // rebuild wipes a follower, starts it, and waits until it is in sync.
-func (c *lab) rebuild(id int32, all []*partition) {
+func (c *proxiedLab) rebuild(id int32, all []*partition) {
 	c.T.Helper()
-	c.awaitAllInSync()
+	c.AwaitFullISRs(c.Brokers())
 	c.Must(c.WipeDisk(c.Ctx, id, all[0].topic))
-	c.Must(c.Node(id).Start(c.Ctx))
-	c.awaitAllInSync()
-}
-
-// awaitAllInSync waits until both brokers see every replica in sync, also those of internal topics.
-// Only then can a broker be stopped without a partition going offline.
-func (c *lab) awaitAllInSync() {
-	c.T.Helper()
-	for _, n := range c.Brokers() {
-		c.Await("all replicas to be in sync", func(ctx context.Context) error {
-			resp, err := c.request(ctx, n.NodeID(), kmsg.NewPtrMetadataRequest(), 9)
-			if err != nil {
-				return err
-			}
-			for _, topic := range resp.(*kmsg.MetadataResponse).Topics {
-				for _, p := range topic.Partitions {
-					if len(p.ISR) != len(p.Replicas) {
-						return fmt.Errorf("%s-%d has replicas %v and ISR %v", *topic.Topic, p.Partition, p.Replicas, p.ISR)
-					}
-				}
-			}
-			return nil
-		})
-	}
+	c.StartNode(id)
+	c.AwaitFullISRs(c.Brokers())
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // tiergate runs a command, and returns its output and exit code.
-func (c *lab) tiergate(args ...string) (output string, code int) {
+func (c *proxiedLab) tiergate(args ...string) (output string, code int) {
 	c.T.Helper()
 	cmd := exec.CommandContext(c.Ctx, stand.Binary(), args...)
 	out, err := cmd.CombinedOutput()
@@ -28,19 +28,12 @@ func (c *lab) tiergate(args ...string) (output string, code int) {
 type prepared map[string]string
 
 // prepare runs tiergate prepare for a stopped node.
-func (c *lab) prepare(node int32, flags ...string) prepared {
+func (c *proxiedLab) prepare(node int32, flags ...string) prepared {
 	c.T.Helper()
 	n := c.Node(node)
 	args := []string{"prepare", n.PropertiesPath(), "-b", c.otherBroker(node), "--min-saving", "1", "--best-effort", "--json"}
 	output, _ := c.tiergate(append(args, flags...)...)
-	type row struct {
-		Topic, Reason    string
-		Partition, Start int64
-	}
-	var result struct {
-		Prepared    []row
-		NotPrepared []row `json:"not_prepared"`
-	}
+	var result stand.PrepareResult
 	c.DecodeResult(output, &result)
 	all := prepared{}
 	for _, r := range result.Prepared {
@@ -53,15 +46,15 @@ func (c *lab) prepare(node int32, flags ...string) prepared {
 }
 
 // otherBroker returns the inter-broker address of a broker that is not the node.
-func (c *lab) otherBroker(node int32) string {
+func (c *proxiedLab) otherBroker(node int32) string {
 	if node == 1 {
-		return c.GateAddress(2)
+		return c.proxies.GateAddress(2)
 	}
-	return c.GateAddress(1)
+	return c.proxies.GateAddress(1)
 }
 
 // wantPrepared runs tiergate prepare for the topic of one partition, and checks its start or reason.
-func (c *lab) wantPrepared(node int32, p *partition, want string, flags ...string) {
+func (c *proxiedLab) wantPrepared(node int32, p *partition, want string, flags ...string) {
 	c.T.Helper()
 	if got := c.prepare(node, append(flags, "--topic", p.topic)...)[p.String()]; got != want {
 		c.T.Errorf("%v: tiergate prepare says %q, want %q", p, got, want)
@@ -73,7 +66,7 @@ const noSegment = "the metadata topic has no segment for the offsets"
 
 // survey runs tiergate replicas --read until it has an exit code and prints a text, and returns its output.
 // A broker that has just started needs a moment for the metadata of the remote segments.
-func (c *lab) survey(topics string, wantCode int, want string) (output string) {
+func (c *proxiedLab) survey(topics string, wantCode int, want string) (output string) {
 	c.T.Helper()
 	c.Await(fmt.Sprintf("exit code %d and %q from tiergate replicas", wantCode, want), func(context.Context) error {
 		var code int
@@ -91,15 +84,15 @@ func (c *lab) survey(topics string, wantCode int, want string) (output string) {
 	return output
 }
 
-func (c *lab) surveyArgs(topics string) []string {
+func (c *proxiedLab) surveyArgs(topics string) []string {
 	return []string{"replicas", "-b", c.Node(1).Address(), "--read", "--sample", "100", "--timeout", "2m", "--topic", topics}
 }
 
 // steps waits for a problem as survey does, and returns the steps of its repair.
-func (c *lab) steps(topics, problem string) []stand.Step {
+func (c *proxiedLab) steps(topics, problem string) []stand.Step {
 	c.T.Helper()
 	c.survey(topics, 2, problem)
-	return c.StepsOf(c.Shell(stand.ShellLine(append([]string{"tiergate"}, append(c.surveyArgs(topics), "--json")...)...)).Stdout)
+	return c.StepsOf(c.Tiergate(append(c.surveyArgs(topics), "--json")...).Stdout)
 }
 
 // only returns the steps of one kind.

@@ -37,9 +37,9 @@ func TestCostOfTheWay(t *testing.T) {
 	producer, err := c.Client(kgo.RequiredAcks(kgo.AllISRAcks()), kgo.ProducerLinger(0))
 	c.Must(err)
 	defer producer.Close()
-	c.Must(c.Gate(2).Stop())
+	c.Must(c.proxies.Gate(2).Stop())
 
-	front, back := c.GateAddress(2), c.Node(2).ListenerAddress(replication.Listener)
+	front, back := c.proxies.GateAddress(2), c.Node(2).ListenerAddress(replication.Listener)
 	tiergate := func(binary string) func() (*kafka.Process, error) {
 		return func() (*kafka.Process, error) {
 			g, err := gate.Start(c.Ctx, gate.Options{Binary: binary, Folder: t.TempDir(), Config: fmt.Sprintf(
@@ -105,7 +105,7 @@ func TestCostOfTheWay(t *testing.T) {
 const costPartitions = 6
 
 // produce sends n records of 1 KiB, one at each pace, and returns the ms from when each was due to its acknowledgement.
-func (c *lab) produce(client *kgo.Client, n int, pace time.Duration) []float64 {
+func (c *proxiedLab) produce(client *kgo.Client, n int, pace time.Duration) []float64 {
 	latencies, errs, value, began := make([]float64, n), make([]error, n), make([]byte, 1024), time.Now()
 	var pending sync.WaitGroup
 	pending.Add(n)

@@ -45,7 +45,7 @@ func TestReplacedDisks(t *testing.T) {
 }
 
 // acrossPending returns a partition with a transaction from offset 70 to 103. It is uploaded up to 92, and entirely local.
-func (c *lab) acrossPending(topic string, end func(*producer) error, replicas ...int32) *partition {
+func (c *proxiedLab) acrossPending(topic string, end func(*producer) error, replicas ...int32) *partition {
 	c.T.Helper()
 	p := c.withTransaction(topic, 7, 3, end, replicas...)
 	c.wantPending(p, 93)
@@ -53,7 +53,7 @@ func (c *lab) acrossPending(topic string, end func(*producer) error, replicas ..
 }
 
 // withTransaction writes some batches, a transaction of three records, more batches, and the end of the transaction.
-func (c *lab) withTransaction(topic string, before, inside int, end func(*producer) error, replicas ...int32) *partition {
+func (c *proxiedLab) withTransaction(topic string, before, inside int, end func(*producer) error, replicas ...int32) *partition {
 	c.T.Helper()
 	p := c.createTopic(topic, 1, smallSegment, replicas...)[0]
 	c.fill(p, before, smallBatch, smallRecord)
@@ -65,7 +65,7 @@ func (c *lab) withTransaction(topic string, before, inside int, end func(*produc
 	return p
 }
 
-func (c *lab) wantPending(p *partition, want int64) {
+func (c *proxiedLab) wantPending(p *partition, want int64) {
 	c.T.Helper()
 	if got := c.awaitUploads(p); got != want {
 		c.T.Fatalf("%v is uploaded up to %d, want %d", p, got, want)
@@ -73,7 +73,7 @@ func (c *lab) wantPending(p *partition, want int64) {
 }
 
 // lead makes a node the leader of the topics of the partitions.
-func (c *lab) lead(node int32, all ...*partition) {
+func (c *proxiedLab) lead(node int32, all ...*partition) {
 	c.T.Helper()
 	var topics []string
 	for _, p := range all {
@@ -87,7 +87,7 @@ func (c *lab) lead(node int32, all ...*partition) {
 }
 
 // nextRebuild prepares node 2, lets it lead, and then replaces the disk of node 3 without tiergate.
-func nextRebuild(c *lab) {
+func nextRebuild(c *proxiedLab) {
 	abort, commit := (*producer).abort, (*producer).commit
 	aborted := c.acrossPending("next-aborted", abort, 1, 2, 3)
 	kept := c.acrossPending("next-kept", abort, 1, 2, 3)
@@ -106,13 +106,13 @@ func nextRebuild(c *lab) {
 	c.configure(harmed.topic, "local.retention.bytes", "-2")
 
 	all := []*partition{aborted, kept, committed, control, uploaded}
-	c.awaitAllInSync()
+	c.AwaitFullISRs(c.Brokers())
 	c.Must(c.WipeDisk(c.Ctx, 2, control.topic))
 	c.wantPrepared(2, aborted, "aborted_transaction")
 	c.wantPrepared(2, kept, "aborted_transaction", "--keep-local", "2500B")
 	c.wantPrepared(2, committed, "93")
 	c.wantPrepared(2, uploaded, "40", "--keep-local", "7000B")
-	c.Must(c.Node(2).Start(c.Ctx))
+	c.StartNode(2)
 	c.lead(2, all...)
 	c.wantRecords(all...)
 
@@ -138,13 +138,13 @@ func nextRebuild(c *lab) {
 }
 
 // stuckLastStableOffset elects a replica that ends between a transaction and its marker. The other replica then loses the marker.
-func stuckLastStableOffset(c *lab) {
+func stuckLastStableOffset(c *proxiedLab) {
 	p := c.acrossPending("stuck", (*producer).commit, 3, 2)
-	c.awaitAllInSync()
+	c.AwaitFullISRs(c.Brokers())
 	c.Must(c.WipeTopics(c.Ctx, 2, p.topic))
 	c.wantPrepared(2, p, "93")
-	c.Must(c.Node(3).Stop(c.Ctx))
-	c.Must(c.Node(2).Start(c.Ctx))
+	c.StopNode(3)
+	c.StartNode(2)
 
 	// Node 3 has more records, so no election is advised.
 	if steps := c.steps(p.topic, "Kafka waits for node 3"); len(steps) > 0 {
@@ -153,7 +153,7 @@ func stuckLastStableOffset(c *lab) {
 	c.awaitElection([]*partition{p}, 2, kadm.ElectLiveReplica)
 	p.records = slices.DeleteFunc(p.records, func(w written) bool { return w.offset >= 93 })
 	c.fill(p, 2, smallBatch, smallRecord)
-	c.Must(c.Node(3).Start(c.Ctx))
+	c.StartNode(3)
 	c.lead(3, p)
 
 	c.RunSteps(c.steps(p.topic, "on node 3 is inconsistent: its last stable offset is stuck at 70"))
@@ -164,7 +164,7 @@ func stuckLastStableOffset(c *lab) {
 }
 
 // hangingTransaction writes a transactional batch after its transaction was committed, so that no replica gets a marker for it.
-func hangingTransaction(c *lab) {
+func hangingTransaction(c *proxiedLab) {
 	p := c.createTopic("hanging", 1, smallSegment, 2, 3)[0]
 	w, err := c.transactionalProducer(p)
 	c.Must(err)
@@ -185,7 +185,7 @@ func hangingTransaction(c *lab) {
 // After a start on a new disk, the controller still has the old directory id for each replica. If it unfences the broker before
 // the broker reports the new ids, it elects nobody, and the report causes no election. To be independent of that race, the
 // test itself reports a directory id that the broker does not have. The broker then corrects it.
-func missedElection(c *lab) {
+func missedElection(c *proxiedLab) {
 	p := c.createTopic("leaderless", 1, smallSegment, 2)[0]
 	c.fill(p, 4, smallBatch, smallRecord)
 	c.assignToMissingDirectory(2, p)
@@ -199,7 +199,7 @@ func missedElection(c *lab) {
 	c.wantRecords(p)
 }
 
-func (c *lab) assignToMissingDirectory(node int32, p *partition) {
+func (c *proxiedLab) assignToMissingDirectory(node int32, p *partition) {
 	c.T.Helper()
 	log, err := os.ReadFile(c.Node(node).LogPath())
 	c.Must(err)
@@ -230,7 +230,7 @@ func (c *lab) assignToMissingDirectory(node int32, p *partition) {
 }
 
 // lostMetadata replaces the disk that has the only replica of __remote_log_metadata. Node 3 leads, and has every record locally.
-func lostMetadata(c *lab) {
+func lostMetadata(c *proxiedLab) {
 	local := func(topic string) *partition {
 		p := c.createTopic(topic, 1, smallSegment, 3, 2)[0]
 		c.fill(p, 10, smallBatch, smallRecord)
@@ -240,11 +240,11 @@ func lostMetadata(c *lab) {
 	wiped, control, earlier := local("wiped"), local("alone-wiped"), local("skipped-earlier")
 
 	// One replica skips while the metadata still has three replicas.
-	c.awaitAllInSync()
+	c.AwaitFullISRs(c.Brokers())
 	c.Must(c.WipeTopics(c.Ctx, 2, earlier.topic))
 	c.wantPrepared(2, earlier, "90")
-	c.Must(c.Node(2).Start(c.Ctx))
-	c.awaitAllInSync()
+	c.StartNode(2)
+	c.AwaitFullISRs(c.Brokers())
 
 	metadata := []*partition{{topic: codec.RemoteLogMetadata, leader: 1}}
 	c.reassign(metadata, 2)
@@ -252,7 +252,7 @@ func lostMetadata(c *lab) {
 	proxyCopies(c)
 
 	// That replica is on a disk of its own, which survives.
-	c.Must(c.Node(2).Stop(c.Ctx))
+	c.StopNode(2)
 	c.Must(c.AwaitOutOfISR(c.Ctx, 2, wiped.topic, control.topic, earlier.topic))
 	directory := filepath.Join(c.Node(2).DataDir(), earlier.String())
 	saved := filepath.Join(filepath.Dir(c.Node(2).DataDir()), earlier.String())
@@ -263,7 +263,7 @@ func lostMetadata(c *lab) {
 		c.T.Errorf("tiergate rebuild --dry-run prints\n%s\nwant %s", plan, want)
 	}
 	c.wantPrepared(2, wiped, "metadata_at_risk")
-	c.Must(c.Node(2).Start(c.Ctx))
+	c.StartNode(2)
 	c.lead(2, wiped, control)
 	for _, p := range []*partition{wiped, control} {
 		p.start = c.settle(p)
@@ -281,8 +281,8 @@ func lostMetadata(c *lab) {
 	}
 	c.RunSteps(steps)
 	c.survey(earlier.topic, 2, "2 replicas: 2 unknown; 0 not in sync.") // The leader uploads its log again only after a restart.
-	c.Must(c.Node(3).Stop(c.Ctx))
-	c.Must(c.Node(3).Start(c.Ctx))
+	c.StopNode(3)
+	c.StartNode(3)
 	c.lead(3, earlier)
 	c.settle(earlier)
 	c.survey(earlier.topic, 0, "2 intact")
@@ -291,15 +291,15 @@ func lostMetadata(c *lab) {
 }
 
 // proxyCopies adds a replica through the proxy while another broker has the only replica of the metadata.
-func proxyCopies(c *lab) {
-	c.Must(c.SetMode(c.Ctx, replication.Always))
+func proxyCopies(c *proxiedLab) {
+	c.Must(c.proxies.SetMode(c.Ctx, replication.Always))
 	p := c.partlyLocal("through-proxy", 1)
 	c.fill(p, 7, smallBatch, smallRecord)
 	c.wantPending(p, 100)
 	c.reassign([]*partition{p}, 1, 3)
 	c.awaitISR([]*partition{p}, 1, 3)
 	c.wantDecision(p, 3, "metadata_at_risk", 40)
-	c.Must(c.SetMode(c.Ctx, replication.Off))
+	c.Must(c.proxies.SetMode(c.Ctx, replication.Off))
 	if c.logged(1, p, `"level":"WARN"`, "a replica does not skip") == 0 {
 		c.T.Error("the proxy has not warned")
 	}

@@ -14,18 +14,18 @@ import (
 )
 
 // earlyStart lets a wiped broker lead until it has deleted the remote log, and then elects the replica that has the records.
-func earlyStart(c *lab) {
+func earlyStart(c *proxiedLab) {
 	p := c.createTopic("early", 1, smallSegment, 2, 3)[0]
 	c.fill(p, 10, smallBatch, smallRecord)
 	c.wantPending(p, 90)
 	expiring := c.expiringPartition("expiring")
 	c.survey(p.topic, 0, "2 intact")
 
-	c.awaitAllInSync()
-	c.Must(c.Node(3).Stop(c.Ctx))
+	c.AwaitFullISRs(c.Brokers())
+	c.StopNode(3)
 	c.awaitISR([]*partition{p}, 2)
 	c.Must(c.WipeTopics(c.Ctx, 2, p.topic))
-	c.Must(c.Node(2).Start(c.Ctx))
+	c.StartNode(2)
 	c.Await("the deletion of the remote log", func(context.Context) error {
 		if left := c.remoteSegments(p); len(left) > 0 {
 			return fmt.Errorf("the segments %v are left", left)
@@ -33,10 +33,10 @@ func earlyStart(c *lab) {
 		return nil
 	})
 	c.Must(c.WipeTopics(c.Ctx, 2, p.topic))
-	c.Must(c.Node(3).Start(c.Ctx))
+	c.StartNode(3)
 	c.awaitElection([]*partition{p}, 3, kadm.ElectLiveReplica)
-	c.Must(c.Node(2).Start(c.Ctx))
-	c.awaitAllInSync()
+	c.StartNode(2)
+	c.AwaitFullISRs(c.Brokers())
 
 	if output, code := c.tiergate("replicas", "-b", c.Node(1).Address(), "--topic", p.topic); code != 2 {
 		c.T.Errorf("without --read: exit code %d, want 2:\n%s", code, output)
@@ -62,7 +62,7 @@ func earlyStart(c *lab) {
 }
 
 // expiringPartition returns a partition whose retention keeps about two remote segments, and has deleted some.
-func (c *lab) expiringPartition(topic string) *partition {
+func (c *proxiedLab) expiringPartition(topic string) *partition {
 	p := c.createTopic(topic, 1, smallSegment, 1)[0]
 	c.configure(topic, "retention.bytes", fmt.Sprint(2*smallSegment))
 	c.fill(p, 12, smallBatch, smallRecord)
@@ -71,7 +71,7 @@ func (c *lab) expiringPartition(topic string) *partition {
 }
 
 // noAlarmDuringRetention checks a partition while its leader uploads and deletes segments.
-func (c *lab) noAlarmDuringRetention(p *partition) {
+func (c *proxiedLab) noAlarmDuringRetention(p *partition) {
 	for range 40 {
 		c.fill(p, 3, smallBatch, smallRecord)
 		output, _ := c.tiergate("replicas", "-b", c.Node(1).Address(), "--read", "--topic", p.topic)

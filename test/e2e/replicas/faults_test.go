@@ -42,7 +42,7 @@ func TestFaults(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			f := launchFaulty(t, c.version, c.modes[0], c.properties)
 			for _, mode := range c.modes {
-				f.Must(f.SetMode(f.Ctx, mode))
+				f.Must(f.proxies.SetMode(f.Ctx, mode))
 				f.mode = mode
 				f.run(string(mode), func(f *faulty) {
 					f.run("storage is away while the leader changes", outageAndElection)
@@ -58,7 +58,7 @@ func TestFaults(t *testing.T) {
 			if i == 0 {
 				f.run("a random history", func(f *faulty) {
 					stand.Tier(f.T, stand.Release)
-					f.Must(f.SetMode(f.Ctx, replication.Always))
+					f.Must(f.proxies.SetMode(f.Ctx, replication.Always))
 					f.mode = replication.Always
 					historiesWithFaults(f, "sample", 12, 3)
 				})
@@ -99,7 +99,7 @@ func (f *faulty) wantDecision(p *partition, follower int32, outcome string, star
 		f.wantStart(follower, p, 40)
 		return
 	}
-	f.lab.wantDecision(p, follower, outcome, start)
+	f.proxiedLab.wantDecision(p, follower, outcome, start)
 }
 
 // wantLoss makes broker 4 the leader, and checks whether it drops records and remote segments.
@@ -154,14 +154,14 @@ func outageAndElection(f *faulty) {
 				f.T.Error("broker 4 has joined the ISR without remote storage")
 				return nil
 			}
-			if n, err := f.Gate(3).Metric(ctx, "tiergate_replicas_held_back", `reason="no_epochs"`, `replica="4"`); err != nil || n != 2 {
+			if n, err := f.proxies.Gate(3).Metric(ctx, "tiergate_replicas_held_back", `reason="no_epochs"`, `replica="4"`); err != nil || n != 2 {
 				return fmt.Errorf("the metric is %v: %w", n, err)
 			}
 			return nil
 		})
 		// It stays out across a restart of tiergate.
-		f.Gate(3).Kill()
-		f.Must(f.Gate(3).Start(f.Ctx))
+		f.proxies.Gate(3).Kill()
+		f.Must(f.proxies.Gate(3).Start(f.Ctx))
 		failed := f.failedBuilds(4, all[0])
 		f.Await("further tries", func(ctx context.Context) error {
 			if n := f.failedBuilds(4, all[0]); n < failed+3 && !f.T.Failed() {
@@ -252,7 +252,7 @@ func uncleanElections(f *faulty, native bool) {
 	low, high, stale := f.usual("low", 1), f.usual("high", 2), f.usual("stale", 1)
 	added, overrun := slices.Concat(low, high), f.usual("overrun", 1)
 	all := slices.Concat(added, stale, overrun)
-	f.Must(f.Node(3).Stop(f.Ctx))
+	f.StopNode(3)
 	for _, p := range all {
 		f.fill(p, 6, smallBatch, smallRecord)
 		f.awaitUploads(p)
@@ -270,17 +270,17 @@ func uncleanElections(f *faulty, native bool) {
 		f.T.Error("no outcome lagging_replica")
 	}
 
-	f.Must(f.Node(4).Stop(f.Ctx))
+	f.StopNode(4)
 	thaw := f.freeze(2)
-	f.Must(f.Node(3).Start(f.Ctx))
+	f.StartNode(3)
 	f.electUnclean(all, 3)
 	thaw()
 	f.fill(overrun[0], 1, 1, smallSegment-500)
 	for _, p := range all {
 		f.fill(p, 1, smallBatch, smallRecord)
 	}
-	f.Must(f.Node(4).Start(f.Ctx))
-	f.awaitAllInSync()
+	f.StartNode(4)
+	f.AwaitFullISRs(f.Brokers())
 
 	f.deleteLocally(overrun, 3)
 	if got, err := f.read(overrun[0], readUncommitted); err != nil || got[140].size != smallRecord {
@@ -296,7 +296,7 @@ func uncleanElections(f *faulty, native bool) {
 			f.awaitRemoved(2, p)
 		}
 		f.reassign(high, 3, 4, 2)
-		f.awaitAllInSync()
+		f.AwaitFullISRs(f.Brokers())
 	}
 	f.wantDamaged(high, f.alone(), "start_above_leader")
 	f.wantLoss(low[0], f.alone() && native, 3, 2)
@@ -308,7 +308,7 @@ func uncleanElections(f *faulty, native bool) {
 
 	p := stale[0]
 	f.lead(stale, 2, 3)
-	f.configure(p.topic, f.segmentKey(), "65536")
+	f.configure(p.topic, f.SegmentKey(), "65536")
 	f.fill(p, 6, smallBatch, smallRecord)
 	f.reassign(stale, 2, 3, 4)
 	f.awaitISR(stale, 2, 3, 4)
@@ -323,7 +323,7 @@ func consumerQuota(f *faulty) {
 	bystander := f.createTopic("bystander-"+string(f.mode), 1, 1<<20, 2, 4)[0]
 	all := f.createTopic("quota-"+string(f.mode), partitions, 1<<20, 2, 3)
 	fill := func(batches int) {
-		each(f.lab, all, func(p *partition) (err error) {
+		each(f.proxiedLab, all, func(p *partition) (err error) {
 			for i := 0; i < batches && err == nil; i++ {
 				err = f.plainProducer(p).write(batch, 1000)
 			}
@@ -348,14 +348,14 @@ func consumerQuota(f *faulty) {
 	if !f.alone() {
 		// The event loops bring this counter up to date only once a second.
 		f.Await("one connection to be closed for the quota", func(ctx context.Context) error {
-			n, err := f.Gate(2).Metric(ctx, "tiergate_sessions_ended_total", `reason="lookup_throttled"`)
+			n, err := f.proxies.Gate(2).Metric(ctx, "tiergate_sessions_ended_total", `reason="lookup_throttled"`)
 			if err == nil && n != 1 {
 				err = fmt.Errorf("%v were closed, after the decisions %+v", n, f.decisions(2, all[0].topic))
 			}
 			return err
 		})
-		f.Gate(2).Kill() // which ends its pause
-		f.Must(f.Gate(2).Start(f.Ctx))
+		f.proxies.Gate(2).Kill() // which ends its pause
+		f.Must(f.proxies.Gate(2).Start(f.Ctx))
 	}
 	f.lead(all, 4, 2, 3)
 	f.wantRecords(all...)

@@ -29,7 +29,7 @@ const steady = 1
 
 // faulty is a cluster whose brokers can lose remote storage one by one.
 type faulty struct {
-	*lab
+	*proxiedLab
 	links string
 	// metadata is between broker 4 and __remote_log_metadata.
 	metadata *relay
@@ -38,7 +38,7 @@ type faulty struct {
 func launchFaulty(t *testing.T, version string, mode replication.Mode, properties map[string]string) *faulty {
 	f := &faulty{links: t.TempDir()}
 	remote := t.TempDir()
-	f.lab = launch(t, replication.Options{
+	f.proxiedLab = launch(t, replication.Options{
 		Version: version, Mode: mode, Brokers: 4, Properties: properties,
 		BeforeLaunch: func(o *kafka.Options) error {
 			ports, err := kafka.FreePorts(len(o.Nodes))
@@ -74,9 +74,9 @@ func launchFaulty(t *testing.T, version string, mode replication.Mode, propertie
 
 // run runs a subtest on the same brokers.
 func (f *faulty) run(name string, test func(f *faulty)) {
-	f.lab.run(name, func(c *lab) {
+	f.proxiedLab.run(name, func(c *proxiedLab) {
 		sub := *f
-		sub.lab = c
+		sub.proxiedLab = c
 		test(&sub)
 	})
 }

@@ -23,7 +23,7 @@ import (
 )
 
 // newReplica reassigns a partition to a broker that never had it.
-func newReplica(c *lab) {
+func newReplica(c *proxiedLab) {
 	p := c.partlyLocal("reassigned", 1)
 	c.fill(p, 10, smallBatch, smallRecord)
 	c.awaitUploads(p)
@@ -41,7 +41,7 @@ func newReplica(c *lab) {
 
 // repeatedBatch shows a limit, which Kafka's own KIP-1023 has too: the replica detects duplicates
 // only of batches that it has copied.
-func repeatedBatch(c *lab) {
+func repeatedBatch(c *proxiedLab) {
 	p := c.partlyLocal("repeated", 1)
 	type sent struct {
 		*producer
@@ -79,7 +79,7 @@ func repeatedBatch(c *lab) {
 }
 
 // forgottenProducers has Kafka's Java producers continue with a leader that has none of their batches.
-func forgottenProducers(c *lab, transactionVersion int16) {
+func forgottenProducers(c *proxiedLab, transactionVersion int16) {
 	c.setTransactionVersion(transactionVersion)
 	p := c.partlyLocal(fmt.Sprint("forgotten-", transactionVersion), 1)
 	write := c.javaProducers(p)
@@ -102,7 +102,7 @@ func forgottenProducers(c *lab, transactionVersion int16) {
 	c.wantRecords(p)
 }
 
-func (c *lab) setTransactionVersion(level int16) {
+func (c *proxiedLab) setTransactionVersion(level int16) {
 	c.T.Helper()
 	const feature, upgrade, safeDowngrade = "transaction.version", 1, 2
 	for _, n := range c.Brokers() {
@@ -131,7 +131,7 @@ func (c *lab) setTransactionVersion(level int16) {
 
 // javaProducers starts testdata/Producers.java. The function writes one record, and fails the test
 // if the producer has an exception.
-func (c *lab) javaProducers(p *partition) func(kind string) {
+func (c *proxiedLab) javaProducers(p *partition) func(kind string) {
 	c.T.Helper()
 	source, err := filepath.Abs("testdata/Producers.java")
 	c.Must(err)

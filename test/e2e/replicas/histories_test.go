@@ -25,13 +25,13 @@ type history struct {
 	local      int64 // the earliest local offset, without DeleteRecords
 }
 
-func newHistory(c *lab, p *partition, seed uint64) *history {
+func newHistory(c *proxiedLab, p *partition, seed uint64) *history {
 	random := rand.New(rand.NewPCG(seed, uint64(p.index)))
 	return &history{partition: p, random: random, abortShare: random.Float64(), producers: []*producer{c.plainProducer(p)}}
 }
 
 // addProducers adds an idempotent producer and one to three transactional ones.
-func (h *history) addProducers(c *lab) error {
+func (h *history) addProducers(c *proxiedLab) error {
 	w, err := c.idempotentProducer(h.partition)
 	h.producers = append(h.producers, w)
 	for n := 1 + h.random.IntN(3); n > 0 && err == nil; n-- {
@@ -78,7 +78,7 @@ func (h *history) endTransactions() error {
 
 // deleteRecords moves the log start of some histories: mostly into the part that is remote only,
 // and sometimes above it.
-func (h *history) deleteRecords(c *lab) error {
+func (h *history) deleteRecords(c *proxiedLab) error {
 	switch n := h.random.IntN(20); {
 	case n < 5:
 		h.start = h.random.Int64N(h.local)
@@ -114,7 +114,7 @@ func (p *partition) spanning(offset int64) (committed, aborted int) {
 //
 // No transaction spans the earliest local offset. Kafka's own start there delivers aborted records
 // too, and tiergate has no safer offset to respond with. Transactions span all later segment boundaries at random.
-func randomHistories(c *lab) {
+func randomHistories(c *proxiedLab) {
 	seed := cmp.Or(*seedFlag, rand.Uint64())
 	c.T.Logf("-seed %d", seed)
 	all := c.createTopic("histories", 208, smallSegment, 1, 2)
@@ -142,7 +142,7 @@ func randomHistories(c *lab) {
 	}
 	each(c, histories, func(h *history) error { return errors.Join(h.advance(5), h.deleteRecords(c)) })
 
-	c.awaitAllInSync()
+	c.AwaitFullISRs(c.Brokers())
 	c.Must(c.WipeDisk(c.Ctx, 2, all[0].topic))
 	each(c, histories, func(h *history) error { return h.advance(1) })
 	started := make(chan error, 1)
@@ -157,7 +157,7 @@ func randomHistories(c *lab) {
 	})
 	c.Must(<-started)
 	each(c, histories, (*history).endTransactions)
-	c.awaitAllInSync()
+	c.AwaitFullISRs(c.Brokers())
 
 	c.wantRecords(all...)
 	c.elect(all, 2)
@@ -168,7 +168,7 @@ func randomHistories(c *lab) {
 
 // checkStarts compares tiergate's decisions with the rebuilt logs, and checks that the histories
 // have exercised both results of the guard.
-func checkStarts(c *lab, histories []*history) {
+func checkStarts(c *proxiedLab, histories []*history) {
 	decisions := c.decisions(1, histories[0].topic)
 	outcomes := map[string]int{}
 	records, acrossCommit := 0, 0

@@ -28,11 +28,11 @@ func TestOlderBrokers(t *testing.T) {
 	})
 	c.run("a broker that never had the partition", newReplica)
 	c.run("overlapping remote segments", overlappingSegments)
-	c.run("an overlapping upload after the decision", func(c *lab) { uploadAfterDecision(c, toBroker2) })
+	c.run("an overlapping upload after the decision", func(c *proxiedLab) { uploadAfterDecision(c, toBroker2) })
 	c.run("a repeated batch", repeatedBatch)
-	c.run("forgotten producers with transaction.version 1", func(c *lab) { forgottenProducers(c, 1) })
-	c.run("forgotten producers with transaction.version 2", func(c *lab) { forgottenProducers(c, 2) })
-	c.run("random histories", func(c *lab) {
+	c.run("forgotten producers with transaction.version 1", func(c *proxiedLab) { forgottenProducers(c, 1) })
+	c.run("forgotten producers with transaction.version 2", func(c *proxiedLab) { forgottenProducers(c, 2) })
+	c.run("random histories", func(c *proxiedLab) {
 		stand.Tier(c.T, stand.Release)
 		randomHistories(c)
 	})

@@ -11,7 +11,7 @@ import (
 // unevenSegments returns a partition whose only replica, broker 2, has one segment from offset 40 on.
 // The leader before it had smaller segments, and has uploaded them up to 100. So the next upload
 // overlaps these.
-func unevenSegments(c *lab, topic string) *partition {
+func unevenSegments(c *proxiedLab, topic string) *partition {
 	all := c.createTopic(topic, 1, smallSegment, 1, 2)
 	p := all[0]
 	c.fill(p, 4, smallBatch, smallRecord)
@@ -22,9 +22,9 @@ func unevenSegments(c *lab, topic string) *partition {
 		c.T.Fatalf("uploaded up to %d, want 100", got)
 	}
 	c.configure(topic, segmentBytes, "65536")
-	c.Must(c.SetMode(c.Ctx, replication.Off))
+	c.Must(c.proxies.SetMode(c.Ctx, replication.Off))
 	c.addFollower(p)
-	c.Must(c.SetMode(c.Ctx, replication.Always))
+	c.Must(c.proxies.SetMode(c.Ctx, replication.Always))
 	c.elect(all, 2)
 	c.removeFollower(p)
 	c.Must(c.reaches(2, p, codec.LatestTieredTimestamp, 99))
@@ -36,7 +36,7 @@ func unevenSegments(c *lab, topic string) *partition {
 
 // startSegment writes a batch into a new segment. The size of segments stays large, because a
 // follower refuses a response that exceeds it.
-func (c *lab) startSegment(p *partition) {
+func (c *proxiedLab) startSegment(p *partition) {
 	c.T.Helper()
 	c.configure(p.topic, segmentBytes, "4096")
 	c.fill(p, 1, smallBatch, smallRecord)
@@ -44,7 +44,7 @@ func (c *lab) startSegment(p *partition) {
 }
 
 // overlappingSegments rebuilds a replica after a new leader has uploaded records a second time.
-func overlappingSegments(c *lab) {
+func overlappingSegments(c *proxiedLab) {
 	p := unevenSegments(c, "overlap")
 	c.fill(p, 1, smallBatch, smallRecord)
 	c.startSegment(p)
@@ -58,7 +58,7 @@ func overlappingSegments(c *lab) {
 // uploadAfterDecision has the leader upload an overlapping segment after tiergate's response and
 // before the follower uses it. That segment ends inside an aborted transaction. A follower that was
 // given offset 100 starts at that end, where nothing was checked, and must be rewound.
-func uploadAfterDecision(c *lab, r *relay) {
+func uploadAfterDecision(c *proxiedLab, r *relay) {
 	p := unevenSegments(c, "late-upload")
 	w, err := c.transactionalProducer(p)
 	c.Must(err)

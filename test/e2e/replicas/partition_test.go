@@ -18,6 +18,7 @@ import (
 	"tiergate/codec"
 	"tiergate/loadtest/rig/cluster"
 	"tiergate/loadtest/rig/kafka"
+	"tiergate/test/kit/stand"
 )
 
 // partition is what a test has written to a partition. One goroutine uses it at a time.
@@ -67,26 +68,15 @@ func (p *partition) want(level isolation) []record {
 // segmentBytes is the topic config for the size of segments. Unlike segment.bytes, it accepts less than 1 MiB.
 const segmentBytes = "internal.segment.bytes"
 
-// segmentKey returns the topic config for segments below 1 MiB.
-func (c *lab) segmentKey() string {
-	if kafka.AtLeast(c.Jars().Version, 4, 1) {
-		return segmentBytes
-	}
-	return "segment.bytes"
-}
-
 // createTopic creates a tiered topic that keeps everything locally. The first replica is the
 // leader. The topic is deleted when the test ends.
-func (c *lab) createTopic(name string, partitions int32, segment int, replicas ...int32) []*partition {
+func (c *proxiedLab) createTopic(name string, partitions int32, segment int, replicas ...int32) []*partition {
 	c.T.Helper()
-	size := c.segmentKey()
+	size := c.SegmentKey()
 	if segment >= 1<<20 {
 		size = "segment.bytes"
 	}
-	configs := map[string]string{
-		"remote.storage.enable": "true", "retention.ms": "-1", size: strconv.Itoa(segment), "segment.index.bytes": "4096",
-		"local.retention.ms": cluster.LongLocalRetention,
-	}
+	configs := stand.TieredConfigs(stand.SegmentConfigs(size, segment))
 	topic := cluster.Topic{Name: name, Replicas: slices.Repeat([][]int32{replicas}, int(partitions)), Configs: configs}
 	c.Must(cluster.Create(c.Ctx, c.client, topic))
 	c.Must(kafka.AwaitLeaders(c.Ctx, c.client, []string{name}, partitions))
@@ -106,7 +96,7 @@ func (c *lab) createTopic(name string, partitions int32, segment int, replicas .
 
 // deleteBefore deletes the first records of partition 0. It retries, because the client may look for the leader at a broker
 // that has not heard of a new topic yet.
-func (c *lab) deleteBefore(topic string, offset int64) {
+func (c *proxiedLab) deleteBefore(topic string, offset int64) {
 	c.T.Helper()
 	c.Await("the deletion of records", func(ctx context.Context) error { return c.DeleteRecords(ctx, topic, offset) })
 }
@@ -115,7 +105,7 @@ func (c *lab) deleteBefore(topic string, offset int64) {
 const smallSegment, smallBatch, smallRecord = 4096, 10, 100
 
 // partlyLocal returns a partition with one replica whose 40 records are remote only.
-func (c *lab) partlyLocal(topic string, leader int32) *partition {
+func (c *proxiedLab) partlyLocal(topic string, leader int32) *partition {
 	c.T.Helper()
 	all := c.createTopic(topic, 1, smallSegment, leader)
 	c.fill(all[0], 4, smallBatch, smallRecord)
@@ -124,7 +114,7 @@ func (c *lab) partlyLocal(topic string, leader int32) *partition {
 }
 
 // each calls f for many partitions at the same time.
-func each[T any](c *lab, all []T, f func(T) error) {
+func each[T any](c *proxiedLab, all []T, f func(T) error) {
 	c.T.Helper()
 	var group errgroup.Group
 	group.SetLimit(32)
@@ -135,7 +125,7 @@ func each[T any](c *lab, all []T, f func(T) error) {
 }
 
 // configure sets a topic config and waits until every running broker has applied it.
-func (c *lab) configure(topic, key, value string) {
+func (c *proxiedLab) configure(topic, key, value string) {
 	c.T.Helper()
 	// A broker describes a change before its logs have it, but it applies changes in order. So a
 	// second change without an effect shows that the first one is applied.
@@ -164,7 +154,7 @@ func (c *lab) configure(topic, key, value string) {
 
 // offset requests an offset from a broker's own listener. Followers respond too, because of the
 // replica id for debugging.
-func (c *lab) offset(ctx context.Context, id int32, p *partition, timestamp int64) (int64, error) {
+func (c *proxiedLab) offset(ctx context.Context, id int32, p *partition, timestamp int64) (int64, error) {
 	req := kafka.ListOffsetsRequest([]string{p.topic}, []int32{p.index}, timestamp)
 	if id != p.leader {
 		req.ReplicaID = -2
@@ -174,7 +164,7 @@ func (c *lab) offset(ctx context.Context, id int32, p *partition, timestamp int6
 }
 
 // reaches waits until a broker's offset for a timestamp is at least want.
-func (c *lab) reaches(id int32, p *partition, timestamp, want int64) error {
+func (c *proxiedLab) reaches(id int32, p *partition, timestamp, want int64) error {
 	return c.Poll(fmt.Sprintf("offset %d of %v on broker %d to reach %d", timestamp, p, id, want), func(ctx context.Context) error {
 		got, err := c.offset(ctx, id, p, timestamp)
 		if err == nil && got < want {
@@ -186,7 +176,7 @@ func (c *lab) reaches(id int32, p *partition, timestamp, want int64) error {
 
 // deleteLocally has the replicas delete all local records once they are uploaded, and keep all later
 // ones. So the earliest local offset is the present end of each partition. No transaction may be open.
-func (c *lab) deleteLocally(all []*partition, replicas ...int32) {
+func (c *proxiedLab) deleteLocally(all []*partition, replicas ...int32) {
 	c.T.Helper()
 	c.configure(all[0].topic, "local.retention.ms", "1")
 	for _, id := range replicas {
@@ -197,7 +187,7 @@ func (c *lab) deleteLocally(all []*partition, replicas ...int32) {
 
 // awaitUploads waits until all segments but the active one are uploaded, and returns the active
 // segment's base offset.
-func (c *lab) awaitUploads(p *partition) int64 {
+func (c *proxiedLab) awaitUploads(p *partition) int64 {
 	c.T.Helper()
 	active := slices.Max(c.segments(p.leader, p))
 	c.Must(c.reaches(p.leader, p, codec.LatestTieredTimestamp, active-1))
@@ -205,7 +195,7 @@ func (c *lab) awaitUploads(p *partition) int64 {
 }
 
 // settle waits until a new leader has looked at the remote log. It sets its log start from that before it knows -5.
-func (c *lab) settle(p *partition) (logStart int64) {
+func (c *proxiedLab) settle(p *partition) (logStart int64) {
 	c.T.Helper()
 	c.fill(p, 4, smallBatch, smallRecord)
 	c.awaitUploads(p)
@@ -217,7 +207,7 @@ func (c *lab) settle(p *partition) (logStart int64) {
 }
 
 // state checks a topic's partitions as a broker sees them.
-func (c *lab) state(ctx context.Context, id int32, all []*partition, check func(*partition, kmsg.MetadataResponseTopicPartition) bool) error {
+func (c *proxiedLab) state(ctx context.Context, id int32, all []*partition, check func(*partition, kmsg.MetadataResponseTopicPartition) bool) error {
 	topic, err := kafka.TopicMetadata(ctx, c.client.Broker(int(id)), all[0].topic)
 	if err != nil {
 		return err
@@ -235,19 +225,19 @@ func (c *lab) state(ctx context.Context, id int32, all []*partition, check func(
 }
 
 // hasISR returns nil if these replicas, in ascending order, are the ISR of all partitions.
-func (c *lab) hasISR(ctx context.Context, all []*partition, isr ...int32) error {
+func (c *proxiedLab) hasISR(ctx context.Context, all []*partition, isr ...int32) error {
 	return c.state(ctx, all[0].leader, all, func(_ *partition, got kmsg.MetadataResponseTopicPartition) bool {
 		return slices.Equal(slices.Sorted(slices.Values(got.ISR)), isr)
 	})
 }
 
-func (c *lab) awaitISR(all []*partition, isr ...int32) {
+func (c *proxiedLab) awaitISR(all []*partition, isr ...int32) {
 	c.T.Helper()
 	c.Await(fmt.Sprint("the ISR ", isr), func(ctx context.Context) error { return c.hasISR(ctx, all, isr...) })
 }
 
 // reassign starts to move partitions to these replicas.
-func (c *lab) reassign(all []*partition, replicas ...int32) {
+func (c *proxiedLab) reassign(all []*partition, replicas ...int32) {
 	c.T.Helper()
 	var req kadm.AlterPartitionAssignmentsReq
 	for _, p := range all {
@@ -257,14 +247,14 @@ func (c *lab) reassign(all []*partition, replicas ...int32) {
 }
 
 // addFollower reassigns a partition with one replica to both brokers, and waits until both are in sync.
-func (c *lab) addFollower(p *partition) {
+func (c *proxiedLab) addFollower(p *partition) {
 	c.T.Helper()
 	c.reassign([]*partition{p}, p.leader, other(p.leader))
 	c.awaitISR([]*partition{p}, 1, 2)
 }
 
 // removeFollower leaves the leader as the only replica.
-func (c *lab) removeFollower(p *partition) {
+func (c *proxiedLab) removeFollower(p *partition) {
 	c.T.Helper()
 	c.reassign([]*partition{p}, p.leader)
 	c.awaitISR([]*partition{p}, p.leader)
@@ -273,13 +263,13 @@ func (c *lab) removeFollower(p *partition) {
 func other(id int32) int32 { return 3 - id }
 
 // elect makes a broker the leader of partitions that have both brokers in their ISR.
-func (c *lab) elect(all []*partition, leader int32) {
+func (c *proxiedLab) elect(all []*partition, leader int32) {
 	c.T.Helper()
 	c.reassign(all, leader, other(leader))
 	c.awaitElection(all, leader, kadm.ElectPreferredReplica)
 }
 
-func (c *lab) awaitElection(all []*partition, leader int32, how kadm.ElectLeadersHow) {
+func (c *proxiedLab) awaitElection(all []*partition, leader int32, how kadm.ElectLeadersHow) {
 	c.T.Helper()
 	var set kadm.TopicsSet
 	for _, p := range all {
@@ -296,7 +286,7 @@ func (c *lab) awaitElection(all []*partition, leader int32, how kadm.ElectLeader
 }
 
 // read returns all records that the leader delivers to a consumer. No transaction may be open.
-func (c *lab) read(p *partition, level isolation) ([]record, error) {
+func (c *proxiedLab) read(p *partition, level isolation) ([]record, error) {
 	var records []record
 	next := p.start
 	err := c.Poll(fmt.Sprintf("the records of %v", p), func(ctx context.Context) error {
@@ -336,7 +326,7 @@ func (c *lab) read(p *partition, level isolation) ([]record, error) {
 }
 
 // wantRecords checks that the leaders deliver exactly what was written, at both isolation levels.
-func (c *lab) wantRecords(all ...*partition) {
+func (c *proxiedLab) wantRecords(all ...*partition) {
 	c.T.Helper()
 	each(c, all, func(p *partition) error {
 		return errors.Join(c.delivers(p, readUncommitted), c.delivers(p, readCommitted))
@@ -344,7 +334,7 @@ func (c *lab) wantRecords(all ...*partition) {
 }
 
 // delivers is wantRecords for one partition and level. The error is that the records cannot be read.
-func (c *lab) delivers(p *partition, level isolation) error {
+func (c *proxiedLab) delivers(p *partition, level isolation) error {
 	got, err := c.read(p, level)
 	if want := p.want(level); err == nil && !slices.Equal(got, want) {
 		c.T.Errorf("%v, %v: broker %d delivers %d records, want %d; unexpected %v, missing %v",

@@ -44,17 +44,17 @@ func TestReplicationPath(t *testing.T) {
 	})
 	all := c.createTopic("traffic", 1, 1<<20, 1, 2)
 	load := c.startTraffic(all[0])
-	roll := func(c *lab, restart func(context.Context, int32) error) {
+	roll := func(c *proxiedLab, restart func(context.Context, int32) error) {
 		for _, id := range []int32{2, 1} {
-			c.awaitAllInSync()
+			c.AwaitFullISRs(c.Brokers())
 			c.Must(restart(c.Ctx, id))
 			all[0].leader = other(id)
 			load.awaitProgress(c)
 		}
-		c.awaitAllInSync()
+		c.AwaitFullISRs(c.Brokers())
 		c.elect(all, 1)
 	}
-	keepsISR := func(c *lab, disturb func()) {
+	keepsISR := func(c *proxiedLab, disturb func()) {
 		before := c.shrinks(1, all[0])
 		disturb()
 		load.awaitProgress(c)
@@ -64,49 +64,49 @@ func TestReplicationPath(t *testing.T) {
 		}
 	}
 
-	c.run("roll-out", func(c *lab) {
+	c.run("roll-out", func(c *proxiedLab) {
 		c.wantCheck(1, "replicas pass through: no: node 1 advertises")
-		roll(c, c.Attach)
+		roll(c, c.proxies.Attach)
 		c.wantCheck(1, "replicas pass through: yes: node 1 advertises", "replicas get: all followers skip")
 		load.awaitProgress(c) // that these records pass through tiergate shows when it is down
 	})
-	c.run("tiergate is restarted", func(c *lab) {
+	c.run("tiergate is restarted", func(c *proxiedLab) {
 		keepsISR(c, func() {
-			c.Must(c.Gate(1).Stop())
-			c.Must(c.Gate(1).Start(c.Ctx))
+			c.Must(c.proxies.Gate(1).Stop())
+			c.Must(c.proxies.Gate(1).Start(c.Ctx))
 		})
 	})
-	c.run("tiergate is killed and started", func(c *lab) {
+	c.run("tiergate is killed and started", func(c *proxiedLab) {
 		keepsISR(c, func() {
-			c.Gate(1).Kill()
-			c.Must(c.Gate(1).Start(c.Ctx))
+			c.proxies.Gate(1).Kill()
+			c.Must(c.proxies.Gate(1).Start(c.Ctx))
 		})
 	})
-	c.run("tiergate is down for longer than replica.lag.time.max.ms", func(c *lab) {
+	c.run("tiergate is down for longer than replica.lag.time.max.ms", func(c *proxiedLab) {
 		before := c.shrinks(1, all[0])
-		c.Must(c.Gate(1).Stop())
+		c.Must(c.proxies.Gate(1).Stop())
 		c.awaitISR(all, 1)
 		load.awaitProgress(c) // with min.insync.replicas=1
-		c.Must(c.Gate(1).Start(c.Ctx))
-		c.awaitAllInSync()
+		c.Must(c.proxies.Gate(1).Start(c.Ctx))
+		c.AwaitFullISRs(c.Brokers())
 		if c.shrinks(1, all[0]) == before {
 			c.T.Error("the broker has not logged that the ISR shrank")
 		}
 	})
 	c.run("unclean election", uncleanElection)
-	c.run("tiergate is upgraded", func(c *lab) {
-		c.awaitAllInSync()
+	c.run("tiergate is upgraded", func(c *proxiedLab) {
+		c.AwaitFullISRs(c.Brokers())
 		keepsISR(c, func() { c.upgrade(1) })
 	})
-	c.run("removal", func(c *lab) {
-		c.awaitAllInSync()
-		roll(c, c.Bypass)
+	c.run("removal", func(c *proxiedLab) {
+		c.AwaitFullISRs(c.Brokers())
+		roll(c, c.proxies.Bypass)
 		keepsISR(c, func() {
-			c.Gate(1).Kill()
-			c.Gate(2).Kill()
+			c.proxies.Gate(1).Kill()
+			c.proxies.Gate(2).Kill()
 		})
 	})
-	c.run("no record is lost or repeated", func(c *lab) {
+	c.run("no record is lost or repeated", func(c *proxiedLab) {
 		c.Must(load.stop())
 		c.T.Logf("%d records", len(all[0].records))
 		c.wantRecords(all...)
@@ -116,10 +116,10 @@ func TestReplicationPath(t *testing.T) {
 }
 
 // wantCheck waits until `tiergate check` prints these texts for a broker's tiergate.
-func (c *lab) wantCheck(id int32, texts ...string) {
+func (c *proxiedLab) wantCheck(id int32, texts ...string) {
 	c.T.Helper()
 	c.Await("the result of check", func(ctx context.Context) error {
-		out, err := exec.CommandContext(ctx, stand.Binary(), "check", "--config", c.Gate(id).ConfigPath()).CombinedOutput()
+		out, err := exec.CommandContext(ctx, stand.Binary(), "check", "--config", c.proxies.Gate(id).ConfigPath()).CombinedOutput()
 		for _, text := range texts {
 			if !strings.Contains(string(out), text) {
 				err = errors.Join(err, fmt.Errorf("no %q in\n%s", text, out))
@@ -131,7 +131,7 @@ func (c *lab) wantCheck(id int32, texts ...string) {
 
 // shrinks returns how often a leader has logged that it shrinks the ISR of a partition. Polling the
 // ISR could miss that.
-func (c *lab) shrinks(leader int32, p *partition) int {
+func (c *proxiedLab) shrinks(leader int32, p *partition) int {
 	c.T.Helper()
 	log, err := os.ReadFile(c.Node(leader).LogPath())
 	c.Must(err)
@@ -140,9 +140,9 @@ func (c *lab) shrinks(leader int32, p *partition) int {
 
 // upgrade runs `tiergate upgrade` and waits until the old process has ended. The new one is no child
 // of the test, and is killed when the subtest ends; the gate then starts a child again.
-func (c *lab) upgrade(id int32) {
+func (c *proxiedLab) upgrade(id int32) {
 	c.T.Helper()
-	g := c.Gate(id)
+	g := c.proxies.Gate(id)
 	config, err := os.ReadFile(g.ConfigPath())
 	c.Must(err)
 	admin := regexp.MustCompile(`admin:\s+address: "(.+)"`).FindSubmatch(config)
@@ -160,12 +160,12 @@ func (c *lab) upgrade(id int32) {
 	c.T.Cleanup(func() {
 		c.Must(successor.Kill())
 		c.Await("the port to be free", func(ctx context.Context) error {
-			conn, err := kafka.Dial(ctx, c.GateAddress(id), "test")
+			conn, err := kafka.Dial(ctx, c.proxies.GateAddress(id), "test")
 			if err != nil {
 				return nil
 			}
 			conn.Close()
-			return fmt.Errorf("%s accepts connections", c.GateAddress(id))
+			return fmt.Errorf("%s accepts connections", c.proxies.GateAddress(id))
 		})
 		c.Must(g.Start(c.Ctx))
 	})
@@ -183,7 +183,7 @@ type traffic struct {
 	stop         func() error
 }
 
-func (c *lab) startTraffic(p *partition) *traffic {
+func (c *proxiedLab) startTraffic(p *partition) *traffic {
 	c.T.Helper()
 	client, err := c.Client(kgo.RequiredAcks(kgo.AllISRAcks()), kgo.ProducerLinger(0))
 	c.Must(err)
@@ -217,7 +217,7 @@ func (c *lab) startTraffic(p *partition) *traffic {
 	return load
 }
 
-func (l *traffic) awaitProgress(c *lab) {
+func (l *traffic) awaitProgress(c *proxiedLab) {
 	c.T.Helper()
 	want := l.acknowledged.Load() + 50
 	c.Await("50 more acknowledged records", func(context.Context) error {
@@ -230,7 +230,7 @@ func (l *traffic) awaitProgress(c *lab) {
 
 // uncleanElection has a new leader whose log ends inside a remote segment of the old one. A replica
 // that started after that segment would have records that the partition has lost.
-func uncleanElection(c *lab) {
+func uncleanElection(c *proxiedLab) {
 	all := c.createTopic("unclean", 1, smallSegment, 2, 1)
 	p := all[0]
 	c.fill(p, 4, smallBatch, smallRecord)
@@ -239,19 +239,19 @@ func uncleanElection(c *lab) {
 	kept := len(p.records) // the remote segment from 70 to 100 will be cut at 80
 
 	c.Must(c.Elect(c.Ctx, 1, "__remote_log_metadata"))
-	c.Must(c.Gate(2).Stop())
+	c.Must(c.proxies.Gate(2).Stop())
 	c.fill(p, 3, smallBatch, smallRecord)
 	c.awaitISR(all, 2)
 	if got := c.awaitUploads(p); got != 100 {
 		c.T.Fatalf("uploaded up to %d, want 100", got)
 	}
-	c.Must(c.Node(2).Stop(c.Ctx))
+	c.StopNode(2)
 	c.awaitElection(all, 1, kadm.ElectLiveReplica)
 	p.records, p.end = p.records[:kept], int64(kept)
 	c.removeFollower(p)
-	c.Must(c.Node(2).Start(c.Ctx))
-	c.Must(c.Gate(2).Start(c.Ctx))
-	c.awaitAllInSync()
+	c.StartNode(2)
+	c.Must(c.proxies.Gate(2).Start(c.Ctx))
+	c.AwaitFullISRs(c.Brokers())
 	c.fill(p, 1, 25, 1) // other records at the lost offsets, in the same segment
 	c.Must(c.reaches(1, p, codec.LatestTieredTimestamp, 79))
 

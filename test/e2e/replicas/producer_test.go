@@ -31,7 +31,7 @@ type transaction struct {
 // producer writes to one partition. It builds its own batches, so that the test decides on their
 // size, and with that on the boundaries of segments.
 type producer struct {
-	c               *lab
+	c               *proxiedLab
 	p               *partition
 	transactionalID *string
 	id              int64 // -1 without idempotence
@@ -42,16 +42,16 @@ type producer struct {
 	restarts bool
 }
 
-func (c *lab) plainProducer(p *partition) *producer {
+func (c *proxiedLab) plainProducer(p *partition) *producer {
 	return &producer{c: c, p: p, id: -1, epoch: -1, sequence: -1}
 }
 
-func (c *lab) idempotentProducer(p *partition) (*producer, error) {
+func (c *proxiedLab) idempotentProducer(p *partition) (*producer, error) {
 	w := &producer{c: c, p: p}
 	return w, w.init()
 }
 
-func (c *lab) transactionalProducer(p *partition) (*producer, error) {
+func (c *proxiedLab) transactionalProducer(p *partition) (*producer, error) {
 	w := &producer{c: c, p: p, transactionalID: new(fmt.Sprintf("%v-%d", p, serial.Add(1)))}
 	return w, w.init()
 }
@@ -175,7 +175,7 @@ func (w *producer) finish() error {
 }
 
 // fill writes batches without a producer id.
-func (c *lab) fill(p *partition, batches, records, size int) {
+func (c *proxiedLab) fill(p *partition, batches, records, size int) {
 	c.T.Helper()
 	for range batches {
 		c.Must(c.plainProducer(p).write(records, size))

@@ -27,7 +27,7 @@ func TestRemoteLogFaults(t *testing.T) {
 
 // builtAfterRetention lets retention pass the first leader epoch. Kafka then builds a replica with the epochs of an older
 // segment, so that replica returns an epoch for its log start that no record has any more.
-func builtAfterRetention(c *lab) {
+func builtAfterRetention(c *proxiedLab) {
 	p := c.createTopic("retained", 1, smallSegment, 1, 2)[0]
 	all := []*partition{p}
 	c.fill(p, 3, smallBatch, smallRecord)
@@ -55,7 +55,7 @@ func builtAfterRetention(c *lab) {
 	}
 }
 
-func (c *lab) logStart(node int32, p *partition) (start lookup.Offset) {
+func (c *proxiedLab) logStart(node int32, p *partition) (start lookup.Offset) {
 	c.T.Helper()
 	rows := lookup.Rows([]lookup.Partition{{Topic: p.topic, Index: p.index}}, codec.EarliestTimestamp)
 	c.Await("the log start", func(ctx context.Context) error {
@@ -71,7 +71,7 @@ func (c *lab) logStart(node int32, p *partition) (start lookup.Offset) {
 
 // tieringOffAndOn deletes the remote segments of topics whose records are all local. Kafka does not upload them again.
 // The topic "alone" gets no repair, and the others get the printed steps.
-func tieringOffAndOn(c *lab) {
+func tieringOffAndOn(c *proxiedLab) {
 	const lostEnd = 90
 	offAndOn := func(topic string, replicas ...int32) *partition {
 		p := c.createTopic(topic, 1, smallSegment, replicas...)[0]
@@ -119,9 +119,9 @@ func tieringOffAndOn(c *lab) {
 		}
 		c.RunSteps([]stand.Step{first})
 	}
-	c.awaitAllInSync()
-	c.Must(c.Node(2).Stop(c.Ctx))
-	c.Must(c.Node(2).Start(c.Ctx))
+	c.AwaitFullISRs(c.Brokers())
+	c.StopNode(2)
+	c.StartNode(2)
 	if start := c.settle(alone); start != lostEnd {
 		c.T.Errorf("Kafka alone has the log start %d after the restart, want %d: has Kafka fixed this?", start, lostEnd)
 	}
@@ -143,7 +143,7 @@ func tieringOffAndOn(c *lab) {
 }
 
 // wantPlainVerdict runs tiergate replicas without --read.
-func (c *lab) wantPlainVerdict(p *partition, wantCode int, want string) {
+func (c *proxiedLab) wantPlainVerdict(p *partition, wantCode int, want string) {
 	c.T.Helper()
 	if output, code := c.tiergate("replicas", "-b", c.Node(1).Address(), "--topic", p.topic); code != wantCode || !strings.Contains(output, want) {
 		c.T.Errorf("%v: exit code %d, want %d and %q:\n%s", p, code, wantCode, want, output)
@@ -151,7 +151,7 @@ func (c *lab) wantPlainVerdict(p *partition, wantCode int, want string) {
 }
 
 // refusesAnotherTopic creates a topic again, and shows that the deletions which were printed for the old one leave it alone.
-func (c *lab) refusesAnotherTopic(topic string, deletions []stand.Step) {
+func (c *proxiedLab) refusesAnotherTopic(topic string, deletions []stand.Step) {
 	_, err := c.Admin().DeleteTopic(c.Ctx, topic)
 	c.Must(err)
 	c.Await("the topic to be created again", func(ctx context.Context) error {

@@ -59,7 +59,7 @@ func TestEveryDiskInTurn(t *testing.T) {
 		for _, p := range all {
 			c.awaitUploads(p)
 		}
-		c.awaitAllInSync()
+		c.AwaitFullISRs(c.Brokers())
 		c.Must(c.WipeDisk(c.Ctx, node, all[0].topic))
 		for _, v := range variants {
 			if disk < v.disks {
@@ -69,7 +69,7 @@ func TestEveryDiskInTurn(t *testing.T) {
 		// Low partitions get few records, so that their last aborts are still not uploaded when the next disk is replaced.
 		write := func(w *workload) error { return w.run(w.random.IntN(int(w.p.index) + 1)) }
 		each(c, workloads, write)
-		c.Must(c.Node(node).Start(c.Ctx))
+		c.StartNode(node)
 		c.lead(node, all...)
 		each(c, workloads, write)
 		each(c, workloads, (*workload).finishAll)
@@ -112,7 +112,7 @@ func countOutcomes(counts map[string]int, result prepared) {
 
 // wantSameValues compares what read_committed consumers get from two partitions. Offsets may differ, since a
 // coordinator that changes can write a marker twice.
-func (c *lab) wantSameValues(p, control *partition) {
+func (c *proxiedLab) wantSameValues(p, control *partition) {
 	c.T.Helper()
 	got, err := c.read(p, readCommitted)
 	c.Must(err)
@@ -125,7 +125,7 @@ func (c *lab) wantSameValues(p, control *partition) {
 
 // workload writes interleaved transactions to one partition. Two with the same seed write the same.
 type workload struct {
-	c              *lab
+	c              *proxiedLab
 	p              *partition
 	random         *rand.Rand
 	open           []*producer

@@ -53,7 +53,7 @@ func (c *pair) sequence(random *rand.Rand) {
 	if random.IntN(2) == 0 {
 		c.deleteBefore(hidden.topic, hidden.end)
 	}
-	c.awaitAllInSync()
+	c.AwaitFullISRs(c.Brokers())
 	keeps := c.keeps(plain)
 
 	steps := []step{{time.Second, "add replicas", func() { c.reassign(added, 1, 2) }}}
@@ -77,15 +77,15 @@ func (c *pair) sequence(random *rand.Rand) {
 	}
 	rights("broker", brokerRights[random.IntN(2):]...)
 	rights("tiergate", kadm.OpDescribe)
-	draw("tiergate is killed", c.Gate(1).Kill, func() { c.Must(c.Gate(1).Start(c.Ctx)) })
+	draw("tiergate is killed", c.proxies.Gate(1).Kill, func() { c.Must(c.proxies.Gate(1).Start(c.Ctx)) })
 	backoff, fetchers := []string{"0", "250", "3000"}[random.IntN(3)], strconv.Itoa(1+random.IntN(3))
 	draw(fmt.Sprintf("the follower is down, and gets an empty epoch file, the backoff %s and %s fetchers", backoff, fetchers), func() {
 		restarts = true
-		c.Must(c.Node(2).Stop(c.Ctx))
+		c.StopNode(2)
 		c.emptyEpochFile(plain)
 		c.Must(c.Node(2).SetProperty("replica.fetch.backoff.ms", backoff))
 		c.Must(c.Node(2).SetProperty("num.replica.fetchers", fetchers))
-	}, func() { c.Must(c.Node(2).Start(c.Ctx)) })
+	}, func() { c.StartNode(2) })
 
 	slices.SortStableFunc(steps, func(a, b step) int { return cmp.Compare(a.at, b.at) })
 	var last time.Duration
@@ -97,7 +97,7 @@ func (c *pair) sequence(random *rand.Rand) {
 	}
 
 	c.awaitEach(added)
-	c.awaitAllInSync()
+	c.AwaitFullISRs(c.Brokers())
 	if keeps(); !restarts && c.shrinks(1, plain) > 0 {
 		c.T.Error("the ISR of another topic shrank")
 	}

@@ -42,11 +42,11 @@ func TestBrokerStopsWithItsProxy(t *testing.T) {
 			c.Must(c.runDropIn("ExecStartPre"))
 			c.Must(c.runDropIn("ExecStartPost"))
 			c.run("short outages", shortOutages)
-			c.run("the proxy is killed", func(c *lab) {
-				longOutage(c, "killed", c.Gate(2).Kill, func() error { return c.Gate(2).Start(c.Ctx) })
+			c.run("the proxy is killed", func(c *proxiedLab) {
+				longOutage(c, "killed", c.proxies.Gate(2).Kill, func() error { return c.proxies.Gate(2).Start(c.Ctx) })
 			})
-			c.run("the proxy is frozen", func(c *lab) {
-				pid := c.Gate(2).Process().PID()
+			c.run("the proxy is frozen", func(c *proxiedLab) {
+				pid := c.proxies.Gate(2).Process().PID()
 				longOutage(c, "frozen", func() { c.Must(syscall.Kill(pid, syscall.SIGSTOP)) }, func() error { return syscall.Kill(pid, syscall.SIGCONT) })
 			})
 		})
@@ -54,23 +54,23 @@ func TestBrokerStopsWithItsProxy(t *testing.T) {
 }
 
 // runDropIn runs a command of the drop-in for node 2. The watcher that it can leave ends with that broker.
-func (c *lab) runDropIn(key string) error {
+func (c *proxiedLab) runDropIn(key string) error {
 	text, err := os.ReadFile(dropIn)
 	c.Must(err)
 	line := regexp.MustCompile(`(?m)^` + key + `=/usr/lib/tiergate/probe-proxy (.*)$`).FindSubmatch(text)
 	variables := regexp.MustCompile(`(?m)^Environment=(.*)$`).FindSubmatch(text)
-	site := strings.NewReplacer("127.0.0.1:9093", c.GateAddress(2), "127.0.0.1:9644", c.Gate(2).AdminAddress(), "$MAINPID", strconv.Itoa(c.Node(2).PID()))
+	site := strings.NewReplacer("127.0.0.1:9093", c.proxies.GateAddress(2), "127.0.0.1:9644", c.proxies.Gate(2).AdminAddress(), "$MAINPID", strconv.Itoa(c.Node(2).PID()))
 	cmd := exec.CommandContext(c.Ctx, probe, strings.Fields(site.Replace(string(line[1])))...)
 	cmd.Env = append(os.Environ(), strings.Fields(site.Replace(string(variables[1])))...)
 	cmd.Stderr = os.Stderr
 	return cmd.Run()
 }
 
-func shortOutages(c *lab) {
-	c.Must(c.Gate(2).Reload(c.Ctx))
-	c.Must(c.Gate(2).Stop())
+func shortOutages(c *proxiedLab) {
+	c.Must(c.proxies.Gate(2).Reload(c.Ctx))
+	c.Must(c.proxies.Gate(2).Stop())
 	time.Sleep(5 * time.Second) //nolint:forbidigo // The watcher must see the outage.
-	c.Must(c.Gate(2).Start(c.Ctx))
+	c.Must(c.proxies.Gate(2).Start(c.Ctx))
 	c.upgrade(2)
 	time.Sleep(30 * time.Second) //nolint:forbidigo // The watcher would stop the broker within this time.
 	if !c.Node(2).Running() {
@@ -79,7 +79,7 @@ func shortOutages(c *lab) {
 }
 
 // longOutage writes while the proxy is gone, loses the leaders' disks, and brings the proxy and the brokers back.
-func longOutage(c *lab, name string, lose func(), bringBack func() error) {
+func longOutage(c *proxiedLab, name string, lose func(), bringBack func() error) {
 	proxied, alone := c.createTopic(name, 1, 1<<20, 2, 1)[0], c.createTopic("alone-"+name, 1, 1<<20, 3, 1)[0]
 	producer, err := c.Client(kgo.MetadataMinAge(time.Second))
 	c.Must(err)
@@ -94,7 +94,7 @@ func longOutage(c *lab, name string, lose func(), bringBack func() error) {
 		c.Must(producer.ProduceSync(ctx, records...).FirstErr())
 	}
 	write(100)
-	c.awaitAllInSync()
+	c.AwaitFullISRs(c.Brokers())
 
 	lose()
 	began := time.Now()
@@ -121,5 +121,5 @@ func longOutage(c *lab, name string, lose func(), bringBack func() error) {
 	c.Await("the permission to start", func(context.Context) error { return c.runDropIn("ExecStartPre") })
 	c.Must(errors.Join(c.Node(2).Wipe(c.Ctx), c.Node(3).Wipe(c.Ctx), c.StartNodes(c.Ctx)))
 	c.Must(c.runDropIn("ExecStartPost"))
-	c.awaitAllInSync()
+	c.AwaitFullISRs(c.Brokers())
 }

@@ -31,7 +31,7 @@ import (
 // pair is the leader 1 and the follower 2, with ACLs and remote storage that can be slow. The brokers and tiergate
 // have rights only on the topics whose names begin with granted.
 type pair struct {
-	*lab
+	*proxiedLab
 	storage *cluster.Copies
 }
 
@@ -51,7 +51,7 @@ func launchPair(t *testing.T) *pair {
 	})
 	stand.Must(t, os.WriteFile(password, []byte("tiergate-secret"), 0o600))
 	c := new(pair)
-	c.lab = launch(t, replication.Options{
+	c.proxiedLab = launch(t, replication.Options{
 		Version: kafka.Kafka41, Mode: replication.Requested, Protocol: "SASL_PLAINTEXT", Properties: properties,
 		UpstreamYAML: fmt.Sprintf("sasl: {mechanism: PLAIN, username: tiergate, password_file: %q}", password),
 		BeforeLaunch: func(o *kafka.Options) (err error) {
@@ -77,8 +77,8 @@ func (c *pair) with(mode replication.Mode, name string, test func(c *pair)) {
 }
 
 func (c *pair) in(mode replication.Mode, name string, test func(c *pair)) {
-	c.run(name+", "+string(mode), func(sub *lab) {
-		sub.Must(sub.SetMode(sub.Ctx, mode))
+	c.run(name+", "+string(mode), func(sub *proxiedLab) {
+		sub.Must(sub.proxies.SetMode(sub.Ctx, mode))
 		sub.mode = mode
 		test(&pair{sub, c.storage})
 	})
@@ -110,7 +110,7 @@ func (c *pair) plain(prefix string) *partition {
 func (c *pair) backlog(n int32) []*partition {
 	all := c.createTopic(c.name(granted+"backlog"), n, smallSegment, 1)
 	fill := func(batches int) {
-		each(c.lab, all, func(p *partition) (err error) {
+		each(c.proxiedLab, all, func(p *partition) (err error) {
 			for i := 0; i < batches && err == nil; i++ {
 				err = c.plainProducer(p).write(smallBatch, smallRecord)
 			}
@@ -155,13 +155,13 @@ func restartWithoutEpochs(c *pair) {
 	c.awaitUploads(tiered)
 	c.deleteBefore(hidden.topic, hidden.end)
 	c.Must(c.reaches(2, hidden, codec.EarliestTimestamp, hidden.end))
-	c.awaitAllInSync()
-	c.Must(c.Node(2).Stop(c.Ctx))
+	c.AwaitFullISRs(c.Brokers())
+	c.StopNode(2)
 	c.emptyEpochFile(plain)
 	c.emptyEpochFile(tiered)
 	checks := []func(){c.keeps(plain), c.keeps(tiered)}
-	c.Must(c.Node(2).Start(c.Ctx))
-	c.awaitAllInSync()
+	c.StartNode(2)
+	c.AwaitFullISRs(c.Brokers())
 	for _, check := range checks {
 		check()
 	}
@@ -173,7 +173,7 @@ func restartWithoutEpochs(c *pair) {
 		c.T.Errorf("%d log lines are about the topic without remote storage", n)
 	}
 	c.Await("the warning about the rights", func(context.Context) error {
-		if log, err := os.ReadFile(c.Gate(1).LogPath()); err != nil || !bytes.Contains(log, []byte(`"reason":"denied"`)) {
+		if log, err := os.ReadFile(c.proxies.Gate(1).LogPath()); err != nil || !bytes.Contains(log, []byte(`"reason":"denied"`)) {
 			return errors.Join(errors.New("there is none"), err)
 		}
 		return nil

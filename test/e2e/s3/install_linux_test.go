@@ -20,7 +20,7 @@ const (
 )
 
 // installServer returns the path of SeaweedFS's program. The variable SEAWEEDFS_BIN can name one that is installed already.
-func (l *lab) installServer() string {
+func (l *s3Lab) installServer() string {
 	if own := os.Getenv("SEAWEEDFS_BIN"); own != "" {
 		return own
 	}
@@ -54,7 +54,7 @@ func (l *lab) installServer() string {
 var foreignJars = regexp.MustCompile(`^(kafka|slf4j|netty|junit|assertj|testcontainers|docker-java)`)
 
 // installPlugin returns a class path with Aiven's plug-in, the SDK and the suite's backend.
-func (l *lab) installPlugin(version string) string {
+func (l *s3Lab) installPlugin(version string) string {
 	dir := l.T.TempDir()
 	log := slog.New(slog.DiscardHandler)
 	for _, library := range [][4]string{

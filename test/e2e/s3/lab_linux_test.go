@@ -5,7 +5,6 @@ package s3
 
 import (
 	"context"
-	"crypto/rand"
 	"fmt"
 	"maps"
 	"os"
@@ -34,10 +33,9 @@ const (
 
 func TestMain(m *testing.M) { os.Exit(stand.Main(m, []string{version})) }
 
-// lab is two brokers that upload to S3, and a tiergate with a monitor. Methods without an error result fail the test.
-type lab struct {
-	*cluster.Cluster
-	stand.Base
+// s3Lab is two brokers that upload to S3, and a tiergate with a monitor.
+type s3Lab struct {
+	stand.Lab
 	server *server
 	gate   *stand.Gate
 	// proxy is tiergate's bootstrap address, and client connects to it.
@@ -45,8 +43,8 @@ type lab struct {
 	client *kgo.Client
 }
 
-func launch(t *testing.T) *lab {
-	l := &lab{Base: stand.NewBase(t)}
+func launch(t *testing.T) *s3Lab {
+	l := &s3Lab{Lab: stand.NewLab(t)}
 	l.launchServer()
 	properties := cluster.Properties(2)
 	maps.Copy(properties, map[string]string{
@@ -59,19 +57,16 @@ func launch(t *testing.T) *lab {
 		"rsm.config.storage.access.key":         accessKey,
 		"rsm.config.storage.secret.key":         secretKey,
 	})
-	var err error
-	l.Cluster, err = cluster.Launch(l.Ctx, kafka.Options{
+	l.LaunchBrokers(kafka.Options{
 		Version: version, TieredStorage: kafka.TieredStorageOn, Properties: properties, JVM: stand.QuietJava(),
 		Nodes: []kafka.NodeOptions{{NodeID: steady}, {NodeID: replaced, Role: kafka.RoleBroker}},
 	})
-	l.Must(err)
-	t.Cleanup(l.Close)
 	stand.LogBrokersOnFailure(t, l.Kafka())
 	l.InstallCommands(l.Jars(), t.TempDir())
 	return l
 }
 
-func (l *lab) startGate() {
+func (l *s3Lab) startGate() {
 	ports, err := kafka.FreePorts(3)
 	l.Must(err)
 	l.proxy = kafka.Loopback(ports[0])
@@ -80,66 +75,36 @@ upstream: {bootstrap_servers: [%q]}
 listeners: [{name: clients, bootstrap: %q, nodes: "127.0.0.1:%d-%d", first_node_id: 1, advertised_host: 127.0.0.1}]
 monitor: {interval: 1s}
 `, l.Node(steady).Address(), l.proxy, ports[1], ports[2]))
-	l.client, err = l.Client(kgo.SeedBrokers(l.proxy))
-	l.Must(err)
-	l.T.Cleanup(l.client.Close)
+	l.client = l.Connect(kgo.SeedBrokers(l.proxy))
 }
 
-// run runs a subtest on the same brokers, unless an earlier one has left them in an unknown state.
-func (l *lab) run(name string, test func(*lab)) {
-	if !l.T.Run(name, func(t *testing.T) {
-		sub := *l
-		sub.T = t
-		test(&sub)
-	}) {
-		l.T.FailNow()
-	}
-}
-
-func (l *lab) execute(program string, args ...string) error {
+func (l *s3Lab) execute(program string, args ...string) error {
 	if out, err := exec.CommandContext(l.Ctx, program, args...).CombinedOutput(); err != nil {
 		return fmt.Errorf("%s: %w\n%s", program, err, out)
 	}
 	return nil
 }
 
-func (l *lab) tiergate(args ...string) kafka.Result {
-	return l.Shell("tiergate " + stand.ShellLine(args...))
-}
-
 // createTopic creates a tiered topic with one partition, which keeps all records locally. The first replica leads.
-func (l *lab) createTopic(topic string, replicas ...int32) {
-	l.Must(l.CreateAssigned(l.Ctx, topic, 1, replicas, map[string]string{
-		"remote.storage.enable": "true", "retention.ms": "-1", "segment.bytes": fmt.Sprint(segmentBytes), "segment.index.bytes": "4096",
-		"local.retention.ms": cluster.LongLocalRetention,
-	}))
+func (l *s3Lab) createTopic(topic string, replicas ...int32) {
+	l.Must(l.CreateAssigned(l.Ctx, topic, 1, replicas, stand.TieredConfigs(stand.SegmentConfigs("segment.bytes", segmentBytes))))
 }
 
 // write writes records through tiergate, each in its own batch.
-func (l *lab) write(topic string, records int) {
-	for range records {
-		value := make([]byte, recordBytes)
-		rand.Read(value)
-		l.Must(l.client.ProduceSync(l.Ctx, &kgo.Record{Topic: topic, Value: value}).FirstErr())
-	}
-}
-
-func (l *lab) read(topic string) []cluster.Record {
-	l.T.Helper()
-	records, err := l.Read(l.Ctx, topic, 0, cluster.ReadCommitted)
+func (l *s3Lab) write(topic string, records int) {
+	_, err := l.Fill(l.client, topic, records, recordBytes)
 	l.Must(err)
-	return records
 }
 
-func (l *lab) wantRecords(topic string, want []cluster.Record) {
+func (l *s3Lab) wantRecords(topic string, want []cluster.Record) {
 	l.T.Helper()
-	if got := l.read(topic); !slices.Equal(got, want) {
+	if got := l.Records(topic, cluster.ReadCommitted); !slices.Equal(got, want) {
 		l.T.Errorf("%s delivers\n%v, want\n%v", topic, got, want)
 	}
 }
 
 // awaitOffset waits until the leader returns an offset through tiergate.
-func (l *lab) awaitOffset(topic string, timestamp, want int64) {
+func (l *s3Lab) awaitOffset(topic string, timestamp, want int64) {
 	l.T.Helper()
 	l.Await(fmt.Sprintf("offset %d of %s to be %d", timestamp, topic, want), func(ctx context.Context) error {
 		found, err := kafka.ListOffsets(ctx, l.client, []string{topic}, []int32{0}, timestamp)
@@ -151,7 +116,7 @@ func (l *lab) awaitOffset(topic string, timestamp, want int64) {
 }
 
 // trim makes the replicas delete the local segments below an offset, which are uploaded. They keep all later ones.
-func (l *lab) trim(topic string, below int64, replicas ...int32) {
+func (l *s3Lab) trim(topic string, below int64, replicas ...int32) {
 	l.T.Helper()
 	l.awaitOffset(topic, codec.EarliestPendingUploadTimestamp, below)
 	l.Must(l.AlterTopicConfigs(l.Ctx, topic, map[string]string{"local.retention.bytes": "1"}))
@@ -167,7 +132,7 @@ func (l *lab) trim(topic string, below int64, replicas ...int32) {
 }
 
 // awaitMetrics waits until the monitor's series of a topic satisfy a condition. An absent series satisfies none.
-func (l *lab) awaitMetrics(topic string, conditions map[string]func(float64) bool) {
+func (l *s3Lab) awaitMetrics(topic string, conditions map[string]func(float64) bool) {
 	l.T.Helper()
 	l.Await("the monitor's metrics of "+topic, func(ctx context.Context) error {
 		page, err := l.gate.Get(ctx, "/metrics")
@@ -187,10 +152,10 @@ func (l *lab) awaitMetrics(topic string, conditions map[string]func(float64) boo
 
 // awaitReplicas runs `tiergate replicas --read` until it has an exit code and prints some texts. A broker that has just started
 // needs a moment for its metadata, and the first download of a segment can exceed remote.fetch.max.wait.ms.
-func (l *lab) awaitReplicas(topic string, code int, texts ...string) (run kafka.Result) {
+func (l *s3Lab) awaitReplicas(topic string, code int, texts ...string) (run kafka.Result) {
 	l.T.Helper()
 	l.Await(fmt.Sprintf("exit code %d and %q", code, texts), func(context.Context) error {
-		run = l.tiergate("replicas", "-b", l.Node(steady).Address(), "--topic", topic, "--read")
+		run = l.Tiergate("replicas", "-b", l.Node(steady).Address(), "--topic", topic, "--read")
 		if run.ExitCode != code || slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(run.Stdout, text) }) {
 			return fmt.Errorf("%v", run)
 		}
@@ -201,7 +166,7 @@ func (l *lab) awaitReplicas(topic string, code int, texts ...string) (run kafka.
 }
 
 // awaitIntact also requires that remote storage was read, and that the remote log was checked.
-func (l *lab) awaitIntact(topic string, replicas int) {
+func (l *s3Lab) awaitIntact(topic string, replicas int) {
 	l.T.Helper()
 	run := l.awaitReplicas(topic, 0, fmt.Sprintf("%[1]d intact; 0 not in sync. Reads of remote storage: %[1]d ok", replicas))
 	if strings.Contains(run.Stdout, "not checked") {
@@ -209,7 +174,7 @@ func (l *lab) awaitIntact(topic string, replicas int) {
 	}
 }
 
-// prepared is the result of `tiergate prepare`.
+// prepared is the part of a stand.PrepareResult that the tests compare with ==.
 type prepared struct {
 	HeldBack           bool `json:"held_back"`
 	Prepared, Restored []row
@@ -220,10 +185,9 @@ type row struct {
 	Start, End int64
 }
 
-func (l *lab) prepare(code int, flags ...string) (result prepared) {
+func (l *s3Lab) prepare(code int, flags ...string) (result prepared) {
 	l.T.Helper()
-	args := []string{"prepare", l.Node(replaced).PropertiesPath(), "-b", l.Node(steady).Address(), "--min-saving", "1", "--json"}
-	run := l.tiergate(append(args, flags...)...)
+	run := l.Prepare(replaced, steady, append([]string{"--min-saving", "1", "--json"}, flags...)...)
 	if run.ExitCode != code {
 		l.T.Fatalf("prepare %v: %v\nwant exit code %d", flags, run, code)
 	}
@@ -232,7 +196,7 @@ func (l *lab) prepare(code int, flags ...string) (result prepared) {
 }
 
 // wantNoDirectoryStorage makes sure that the launcher's default plug-in has played no part.
-func (l *lab) wantNoDirectoryStorage() {
+func (l *s3Lab) wantNoDirectoryStorage() {
 	if files, _ := filepath.Glob(filepath.Join(l.RemoteDir(), "*")); len(files) > 0 {
 		l.T.Errorf("the brokers have uploaded to a directory: %v", files)
 	}

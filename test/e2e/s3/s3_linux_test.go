@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"tiergate/codec"
+	"tiergate/loadtest/rig/cluster"
 	"tiergate/test/kit/stand"
 	"tiergate/upstream/monitor/overdue"
 )
@@ -30,10 +31,10 @@ func TestS3(t *testing.T) {
 	l.createTopic(idle, steady, replaced)
 	l.startGate()
 
-	l.run("uploads", func(l *lab) {
+	stand.Stage(l, "uploads", func(l *s3Lab) {
 		for _, topic := range []string{busy, idle} {
 			l.write(topic, firstUploads+1)
-			written := l.read(topic)
+			written := l.Records(topic, cluster.ReadCommitted)
 			l.trim(topic, firstUploads, steady, replaced)
 			l.wantUploaded(topic, firstUploads)
 			l.wantRecords(topic, written)
@@ -43,13 +44,13 @@ func TestS3(t *testing.T) {
 	})
 	uploaded := int64(firstUploads)
 	for _, o := range outages {
-		l.run(o.name, func(l *lab) {
+		stand.Stage(l, o.name, func(l *s3Lab) {
 			stand.Tier(l.T, o.tier)
 			uploaded = l.survive(o, uploaded)
 		})
 	}
-	l.run("prepare", func(l *lab) { l.skip(uploaded) })
-	l.run("restore", (*lab).restore)
+	stand.Stage(l, "prepare", func(l *s3Lab) { l.skip(uploaded) })
+	stand.Stage(l, "restore", (*s3Lab).restore)
 }
 
 func is(want int64) func(float64) bool { return func(got float64) bool { return got == float64(want) } }
@@ -57,7 +58,7 @@ func is(want int64) func(float64) bool { return func(got float64) bool { return 
 func positive(value float64) bool { return value > 0 }
 
 // wantUploaded checks a topic of which only the record in the active segment is pending.
-func (l *lab) wantUploaded(topic string, below int64) {
+func (l *s3Lab) wantUploaded(topic string, below int64) {
 	l.T.Helper()
 	l.awaitOffset(topic, codec.EarliestPendingUploadTimestamp, below)
 	l.wantPending(topic, below, 1)
@@ -67,9 +68,9 @@ func (l *lab) wantUploaded(topic string, below int64) {
 }
 
 // wantPending checks what `tiergate offsets` gets through the proxy.
-func (l *lab) wantPending(topic string, from, records int64) {
+func (l *s3Lab) wantPending(topic string, from, records int64) {
 	l.T.Helper()
-	run := l.tiergate("offsets", "-b", l.proxy, "--topic", topic, "--json")
+	run := l.Tiergate("offsets", "-b", l.proxy, "--topic", topic, "--json")
 	var got struct {
 		From     int64 `json:"earliest_pending_upload"`
 		Records  int64 `json:"records_pending"`
@@ -81,9 +82,9 @@ func (l *lab) wantPending(topic string, from, records int64) {
 }
 
 // survive closes two segments during an outage, and returns the first pending offset after it.
-func (l *lab) survive(o outage, uploaded int64) int64 {
+func (l *s3Lab) survive(o outage, uploaded int64) int64 {
 	const written = 2 * recordsPerSegment
-	before := l.read(busy)
+	before := l.Records(busy, cluster.ReadCommitted)
 	o.begin(l)
 	l.write(busy, written)
 	l.awaitMetrics(busy, map[string]func(float64) bool{
@@ -107,14 +108,14 @@ func (l *lab) survive(o outage, uploaded int64) int64 {
 	uploaded += written
 	l.wantUploaded(busy, uploaded)
 	l.awaitIntact(busy, 2)
-	if after := l.read(busy); len(after) != len(before)+written || !slices.Equal(after[:len(before)], before) {
+	if after := l.Records(busy, cluster.ReadCommitted); len(after) != len(before)+written || !slices.Equal(after[:len(before)], before) {
 		l.T.Errorf("%s delivers\n%v, want %d more records after\n%v", busy, after, written, before)
 	}
 	return uploaded
 }
 
 // wantCause requires the running monitor and a first look to name the cause, and to leave the idle topic alone.
-func (l *lab) wantCause(cause overdue.Cause) {
+func (l *s3Lab) wantCause(cause overdue.Cause) {
 	l.Await("the cause in the metrics", func(ctx context.Context) error {
 		named, err := l.gate.Metric(ctx, "tiergate_monitor_topic_partitions_overdue", fmt.Sprintf("topic=%q", busy), fmt.Sprintf("cause=%q", cause))
 		if err == nil && named != 1 {
@@ -123,7 +124,7 @@ func (l *lab) wantCause(cause overdue.Cause) {
 		return err
 	})
 	const exitLate = 4
-	run := l.tiergate("offsets", "-b", l.Node(steady).Address(), "--check")
+	run := l.Tiergate("offsets", "-b", l.Node(steady).Address(), "--check")
 	l.T.Logf("tiergate offsets --check\n%s%s", run.Stderr, run.Stdout)
 	for _, want := range []string{"1 of 2 partitions is overdue", fmt.Sprintf("Cause %s, 1 partition:\n  %s-0 on node %d", cause, busy, steady)} {
 		if run.ExitCode != exitLate || !strings.Contains(run.Stdout, want) {
@@ -133,8 +134,8 @@ func (l *lab) wantCause(cause overdue.Cause) {
 }
 
 // skip replaces a disk. The leader has segments on its disk that the new replica takes from S3 alone.
-func (l *lab) skip(uploaded int64) {
-	written := l.read(busy)
+func (l *s3Lab) skip(uploaded int64) {
+	written := l.Records(busy, cluster.ReadCommitted)
 	if log, err := l.LocalLog(steady, busy, 0); err != nil || log.Start >= uploaded {
 		l.T.Fatalf("the leader's log is %+v (%v), so Kafka alone would skip as much", log, err)
 	}
@@ -143,7 +144,7 @@ func (l *lab) skip(uploaded int64) {
 		l.T.Fatalf("prepared %+v, want %s from offset %d on", got, busy, uploaded)
 	}
 
-	l.Must(l.Node(replaced).Start(l.Ctx))
+	l.StartNode(replaced)
 	l.Must(l.AwaitISR(l.Ctx, replaced, busy, idle, codec.RemoteLogMetadata))
 	if log, err := l.LocalLog(replaced, busy, 0); err != nil || log.Start != uploaded {
 		l.T.Errorf("the new replica is %+v (%v), want its start at %d", log, err, uploaded)
@@ -155,11 +156,11 @@ func (l *lab) skip(uploaded int64) {
 }
 
 // restore replaces the disk of a sole replica. Only the record in its active segment is lost.
-func (l *lab) restore() {
+func (l *s3Lab) restore() {
 	l.createTopic(sole, replaced)
 	l.write(sole, firstUploads+1)
 	l.awaitOffset(sole, codec.EarliestPendingUploadTimestamp, firstUploads)
-	uploaded := l.read(sole)[:firstUploads]
+	uploaded := l.Records(sole, cluster.ReadCommitted)[:firstUploads]
 
 	l.Must(l.WipeDisk(l.Ctx, replaced, busy, idle))
 	if !l.prepare(2).HeldBack {
@@ -168,14 +169,14 @@ func (l *lab) restore() {
 	if got := l.prepare(0, "--restore"); got.HeldBack || !slices.Equal(got.Restored, []row{{Topic: sole, End: firstUploads}}) {
 		l.T.Fatalf("got %+v, want %s restored up to %d", got, sole, firstUploads)
 	}
-	l.Must(l.Node(replaced).Start(l.Ctx))
+	l.StartNode(replaced)
 	l.wantRecords(sole, uploaded)
 	l.awaitIntact(sole, 1)
 
 	// The restored log takes writes, and its next segment continues the remote log.
 	const next = firstUploads + recordsPerSegment
 	l.write(sole, recordsPerSegment+1)
-	written := l.read(sole)
+	written := l.Records(sole, cluster.ReadCommitted)
 	l.trim(sole, next, replaced)
 	l.wantRecords(sole, written)
 	if len(written) != next+1 {

@@ -40,7 +40,7 @@ func (s *server) endpoint() string { return "http://" + kafka.Loopback(s.ports[0
 
 func (s *server) filer() string { return "http://" + kafka.Loopback(s.ports[2]) }
 
-func (l *lab) launchServer() {
+func (l *s3Lab) launchServer() {
 	s := &server{program: l.installServer(), dir: l.T.TempDir()}
 	var err error
 	s.ports, err = kafka.FreePorts(2 * len(components))
@@ -63,7 +63,7 @@ func (l *lab) launchServer() {
 }
 
 // startServer waits until the bucket exists.
-func (l *lab) startServer() {
+func (l *s3Lab) startServer() {
 	s := l.server
 	cmd := exec.Command(s.program, "server", "-dir=.", "-ip=127.0.0.1", "-ip.bind=127.0.0.1",
 		"-master.telemetry=false", "-master.electionTimeout=1s", "-master.volumeSizeLimitMB=64", "-volume.max=30",
@@ -107,7 +107,7 @@ func wantStatus(ctx context.Context, method, url string, want int) error {
 }
 
 // wantOnlyLoopback checks the server's listening sockets, because its filer takes requests without a login.
-func (l *lab) wantOnlyLoopback() {
+func (l *s3Lab) wantOnlyLoopback() {
 	proc := fmt.Sprint("/proc/", l.server.process.PID())
 	descriptors, err := filepath.Glob(proc + "/fd/*")
 	l.Must(err)
@@ -141,12 +141,12 @@ func (l *lab) wantOnlyLoopback() {
 type outage struct {
 	name       string
 	tier       stand.Level
-	begin, end func(*lab)
+	begin, end func(*s3Lab)
 	// cause is what tiergate must name. That takes over 2 minutes, so the other outages end earlier.
 	cause overdue.Cause
 }
 
 var outages = []outage{
-	{"S3 is down", stand.Release, func(l *lab) { l.server.process.Kill() }, (*lab).startServer, overdue.CopiesFail},
-	{"S3 is frozen", stand.CI, func(l *lab) { l.server.process.Signal(syscall.SIGSTOP) }, func(l *lab) { l.server.process.Signal(syscall.SIGCONT) }, ""},
+	{"S3 is down", stand.Release, func(l *s3Lab) { l.server.process.Kill() }, (*s3Lab).startServer, overdue.CopiesFail},
+	{"S3 is frozen", stand.CI, func(l *s3Lab) { l.server.process.Signal(syscall.SIGSTOP) }, func(l *s3Lab) { l.server.process.Signal(syscall.SIGCONT) }, ""},
 }

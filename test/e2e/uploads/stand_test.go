@@ -58,8 +58,7 @@ func (u user) String() string {
 
 // table is four brokers with all rows, the oracle, and those whom it judges.
 type table struct {
-	*cluster.Cluster
-	stand.Base
+	stand.Lab
 	copies *cluster.Copies
 	// producer does not wait for followers.
 	producer *kgo.Client
@@ -79,16 +78,13 @@ type table struct {
 }
 
 func newTable(t *testing.T, version string, copyInterval time.Duration) *table {
-	tb := &table{Base: stand.NewBase(t), rows: rowsOf(version), links: map[user][]string{}}
+	tb := &table{Lab: stand.NewLab(t), rows: rowsOf(version), links: map[user][]string{}}
 	tb.launch(version, copyInterval)
 	tb.InstallCommands(tb.Jars(), t.TempDir())
 	tb.createTopics()
 	tb.createUsers()
 
-	var err error
-	tb.producer, err = tb.Client(kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
-	tb.Must(err)
-	t.Cleanup(tb.producer.Close)
+	tb.producer = tb.Connect(kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
 
 	tb.running, tb.stop = context.WithCancel(tb.Ctx)
 	t.Cleanup(tb.halt)

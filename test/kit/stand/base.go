@@ -9,13 +9,12 @@ import (
 	"testing"
 	"time"
 
-	"tiergate/loadtest/rig/cluster"
 	"tiergate/loadtest/rig/kafka"
 )
 
-// Base is what the suites of the broker tools embed beside their cluster. Methods without an error result fail the test.
+// Base is the part of a [Lab] that needs no cluster. Methods without an error result fail the test.
 type Base struct {
-	T   *testing.T
+	T   testing.TB
 	Ctx context.Context
 	// Timeout limits one wait for a condition or a command. The default is kafka.WaitTimeout.
 	Timeout time.Duration
@@ -24,13 +23,13 @@ type Base struct {
 }
 
 // NewBase skips the test unless this run starts real brokers. The context is still valid in the test's cleanups.
-func NewBase(t *testing.T) Base {
-	t.Helper()
-	NeedBrokers(t)
+func NewBase(tb testing.TB) Base {
+	tb.Helper()
+	NeedBrokers(tb)
 
 	ctx, cancel := context.WithCancel(context.Background())
-	t.Cleanup(cancel)
-	return Base{T: t, Ctx: ctx}
+	tb.Cleanup(cancel)
+	return Base{T: tb, Ctx: ctx}
 }
 
 // Must ends the test if there is an error.
@@ -54,12 +53,6 @@ func (b *Base) Await(what string, condition func(context.Context) error) {
 
 func (b *Base) limited() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(b.Ctx, cmp.Or(b.Timeout, kafka.WaitTimeout))
-}
-
-// DecodeResult decodes the result in the output of a broker tool that ran with --json.
-func (b *Base) DecodeResult(output string, into any) {
-	b.T.Helper()
-	b.Must(cluster.DecodeResult(output, into))
 }
 
 // QuietJava returns Java options that save CPU time, mostly by logging only warnings. The launcher waits for a line of

@@ -30,6 +30,30 @@ func (b *Base) Shell(script string) kafka.Result {
 	return b.ShellIn(b.Commands, script)
 }
 
+// Tiergate runs tiergate in the Shell.
+func (b *Base) Tiergate(args ...string) kafka.Result {
+	b.T.Helper()
+	return b.Shell("tiergate " + ShellLine(args...))
+}
+
+// Try is Shell, and logs the script and its output.
+func (b *Base) Try(script string) kafka.Result {
+	b.T.Helper()
+	result := b.Shell(script)
+	b.T.Logf("$ %s\n%s%s", script, result.Stderr, result.Stdout)
+	return result
+}
+
+// WantExit is Try for a script that must end with an exit code. It returns standard error, followed by standard output.
+func (b *Base) WantExit(code int, script string) string {
+	b.T.Helper()
+	result := b.Try(script)
+	if result.ExitCode != code {
+		b.T.Fatalf("the exit code is %d, want %d", result.ExitCode, code)
+	}
+	return result.Stderr + result.Stdout
+}
+
 // ShellIn is Shell in another working directory.
 func (b *Base) ShellIn(dir, script string) kafka.Result {
 	b.T.Helper()

@@ -29,20 +29,20 @@ func (s Snapshot) copies(c *kafka.Cluster) map[string]string {
 }
 
 // Save takes a snapshot. The nodes must be stopped or frozen.
-func (b *Base) Save(c *kafka.Cluster, s Snapshot) {
-	b.T.Helper()
-	for live, saved := range s.copies(c) {
-		b.CopyFiles(live, saved)
+func (l *Lab) Save(s Snapshot) {
+	l.T.Helper()
+	for live, saved := range s.copies(l.Kafka()) {
+		l.CopyFiles(live, saved)
 	}
 }
 
 // Rewind kills all nodes, and puts a snapshot back.
-func (b *Base) Rewind(c *kafka.Cluster, s Snapshot) {
-	b.T.Helper()
-	cluster.Kill(c.Nodes()...)
-	for live, saved := range s.copies(c) {
-		b.Must(os.RemoveAll(live))
-		b.CopyFiles(saved, live)
+func (l *Lab) Rewind(s Snapshot) {
+	l.T.Helper()
+	cluster.Kill(l.Nodes()...)
+	for live, saved := range s.copies(l.Kafka()) {
+		l.Must(os.RemoveAll(live))
+		l.CopyFiles(saved, live)
 	}
 }
 

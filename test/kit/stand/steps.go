@@ -10,11 +10,11 @@ import (
 	"strings"
 )
 
-// Step is a step of a repair, as `tiergate replicas --json` prints it.
+// Step is a step of a repair, as `tiergate replicas` and `tiergate prepare` print it with --json.
 type Step struct {
-	Do, Text, Command string
-	Nodes             []int32
-	Topics, Configs   []string
+	Do, Text, Command      string
+	Nodes                  []int32
+	Topics, Configs, Flags []string
 }
 
 // StepsOf returns the steps in the standard output of `tiergate replicas --json`.
