@@ -104,8 +104,8 @@ producer-cost: build ## CPU time for producers on a real broker, beside HAProxy 
 	install -m 755 '$(BASELINE)' bin/baseline
 	bin/tiergate-loadtest run loadtest/producer-cost.yaml --out bin/producer-cost $(OPTIONS)
 
-replica-cost: $(BUILT) ## acks=all with tiergate and HAProxy between two brokers; BASELINE may name another tiergate binary
-	$(call suites,release,replicas,-run TestCostOfTheWay -args -cost 9 -baseline '$(BASELINE)')
+replica-cost: build ## acks=all with tiergate and HAProxy between two brokers; BASELINE may name another tiergate binary
+	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -timeout 5h -run '^$$' -v -bench CostOfTheWay -benchtime 9x ./test/e2e/replicas -args -baseline '$(BASELINE)'
 
 monitor-cost: build ## what a broker with 1,000 partitions and its producer feel of the monitor; fails above its bounds; 12 minutes
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -timeout 1h -run '^$$' -v -bench MonitorCost -benchtime 3x ./test/e2e/scale

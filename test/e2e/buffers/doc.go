@@ -10,5 +10,7 @@
 //
 //	TEST_TIER=release go test ./test/e2e/buffers -v -args -baseline /path/to/an/older/tiergate
 //
-// Only TestLongLink has a simulated broker.
+// BenchmarkLongLink measures what the limit costs on a long link. Only this benchmark has a simulated broker:
+//
+//	go test ./test/e2e/buffers -v -run '^$' -bench LongLink -benchtime 10x
 package buffers

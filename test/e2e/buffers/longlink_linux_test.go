@@ -19,7 +19,6 @@ import (
 	"tiergate/loadtest/rig/gate"
 	"tiergate/loadtest/rig/kafka"
 	"tiergate/loadtest/rig/raw"
-	"tiergate/test/kit/stand"
 )
 
 const (
@@ -34,14 +33,14 @@ var zeros = make([]byte, frameSize)
 
 // mirror delays the packets of a TUN device, and returns them with their addresses exchanged, which
 // leaves the checksums valid. Not every kernel has netem.
-func mirror(t *testing.T) {
+func mirror(b *testing.B) {
 	fd, name := must(unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)), must(unix.NewIfreq("far"))
 	name.SetUint16(unix.IFF_TUN | unix.IFF_NO_PI)
-	check(t, unix.IoctlIfreq(fd, unix.TUNSETIFF, name))
+	check(b, unix.IoctlIfreq(fd, unix.TUNSETIFF, name))
 	device := os.NewFile(uintptr(fd), "far")
-	t.Cleanup(func() { device.Close() })
-	output(t, nil, "ip", "address", "add", "10.9.0.1/24", "dev", "far")
-	output(t, nil, "ip", "link", "set", "far", "mtu", "65000", "txqueuelen", "10000", "up")
+	b.Cleanup(func() { device.Close() })
+	output(b, nil, "ip", "address", "add", "10.9.0.1/24", "dev", "far")
+	output(b, nil, "ip", "link", "set", "far", "mtu", "65000", "txqueuelen", "10000", "up")
 	type packet struct {
 		due  time.Time
 		data []byte
@@ -98,9 +97,9 @@ func discard(c net.Conn) (head [8]byte, size int, err error) {
 
 // startSimulatedBroker returns the port of a broker with a large response to each small request, and the reverse.
 // The default socket buffers of a real broker would limit a long link before tiergate's do.
-func startSimulatedBroker(t *testing.T) (port string) {
+func startSimulatedBroker(b *testing.B) (port string) {
 	l := must(net.Listen("tcp4", ":0"))
-	t.Cleanup(func() { l.Close() })
+	b.Cleanup(func() { l.Close() })
 	go func() {
 		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
 			go func() {
@@ -122,30 +121,30 @@ func startSimulatedBroker(t *testing.T) (port string) {
 
 // startBetween starts a tiergate in front of the simulated broker. It returns a port that leads there directly.
 // The next port leads there over the long link.
-func startBetween(t *testing.T, build target, brokerPort string) (port int) {
-	bootstrap, address, err := raw.StartServer(t.Context())
-	check(t, err)
-	t.Cleanup(bootstrap.Kill)
+func startBetween(b *testing.B, build target, brokerPort string) (port int) {
+	bootstrap, address, err := raw.StartServer(b.Context())
+	check(b, err)
+	b.Cleanup(bootstrap.Kill)
 	port = must(kafka.FreePorts(2))[0]
 	config := fmt.Sprintf("upstream: {bootstrap_servers: [%q]}\nlimits: %s\n", address, build.limits) +
 		"listeners:\n- name: clients\n  direct:\n" +
 		fmt.Sprintf("    0.0.0.0:%d: %s:%s\n", port, near, brokerPort) +
 		fmt.Sprintf("    0.0.0.0:%d: %s:%s\n", port+1, far, brokerPort)
-	g := must(gate.Start(t.Context(), gate.Options{Binary: build.binary, Folder: t.TempDir(), Config: config}))
-	t.Cleanup(g.Kill)
+	g := must(gate.Start(b.Context(), gate.Options{Binary: build.binary, Folder: b.TempDir(), Config: config}))
+	b.Cleanup(g.Kill)
 	return port
 }
 
-// One connection moves large frames over a long link, with the limit and without it.
-func TestLongLink(t *testing.T) {
-	stand.Tier(t, stand.Release)
-	brokerPort := startSimulatedBroker(t)
-	mirror(t)
+// BenchmarkLongLink moves large frames on one connection over a long link, with the limit and without it.
+// An iteration is one frame through each build.
+func BenchmarkLongLink(b *testing.B) {
+	brokerPort := startSimulatedBroker(b)
+	mirror(b)
 	unlimited := target{name: "without the limit", binary: thisBuild().binary, limits: "{max_socket_buffer_bytes: 0}"}
 	builds := append([]target{unlimited, thisBuild()}, baselines()...)
 	var ports []int
 	for _, build := range builds {
-		ports = append(ports, startBetween(t, build, brokerPort))
+		ports = append(ports, startBetween(b, build, brokerPort))
 	}
 	fetch, produce := frame(fetchRequest(frameSize)), frame(produceRequest(zeros))
 	for _, test := range []struct {
@@ -158,26 +157,28 @@ func TestLongLink(t *testing.T) {
 		{"far client/Fetch", far, 0, fetch},
 		{"far client/Produce", far, 0, produce},
 	} {
-		t.Run(test.name, func(t *testing.T) {
+		b.Run(test.name, func(b *testing.B) {
 			var conns []net.Conn
 			for _, port := range ports {
 				conn := must(net.Dial("tcp", net.JoinHostPort(test.host, strconv.Itoa(port+test.portOffset))))
 				defer conn.Close()
-				check(t, conn.SetDeadline(time.Now().Add(10*time.Minute)))
+				check(b, conn.SetDeadline(time.Now().Add(10*time.Minute)))
 				conns = append(conns, conn)
 			}
 			rates := make([][]float64, len(conns))
-			for range *rounds {
+			for b.Loop() {
 				for i, conn := range conns {
 					began := time.Now()
 					must(conn.Write(test.request))
 					_, _, err := discard(conn)
-					check(t, err)
+					check(b, err)
 					rates[i] = append(rates[i], frameSize/1e6/time.Since(began).Seconds())
 				}
 			}
+			b.ReportMetric(0, "ns/op")
+			b.ReportMetric(median(rates[1]), "MB/s")
 			for i, build := range builds {
-				t.Logf("%-20s %4.0f MB/s, %s times the rate without the limit", build.name, median(rates[i]), ratio(rates[i], rates[0]))
+				b.Logf("%-20s %4.0f MB/s, %s times the rate without the limit", build.name, median(rates[i]), ratio(rates[i], rates[0]))
 			}
 		})
 	}

@@ -98,7 +98,7 @@ func must[T any](value T, err error) T {
 var check = stand.Must
 
 // output runs a command in a namespace. nil is the namespace of the tests.
-func output(t *testing.T, namespace *netns.Namespace, words ...string) string {
+func output(t testing.TB, namespace *netns.Namespace, words ...string) string {
 	t.Helper()
 	if namespace != nil {
 		words = append(namespace.Prefix(), words...)

@@ -21,18 +21,12 @@ import (
 	"tiergate/test/kit/stand"
 )
 
-var (
-	costFlag     = flag.Int("cost", 0, "rounds in which TestCostOfTheWay measures each proxy")
-	baselineFlag = flag.String("baseline", "", "another tiergate binary for TestCostOfTheWay")
-)
+var baselineFlag = flag.String("baseline", "", "another tiergate binary for BenchmarkCostOfTheWay")
 
-// TestCostOfTheWay measures acks=all with one leader and one follower. Only the proxy between them changes.
-func TestCostOfTheWay(t *testing.T) {
-	stand.Tier(t, stand.Release)
-	if *costFlag == 0 {
-		t.Skip("a measurement: make replica-cost")
-	}
-	c := launch(t, replication.Options{Version: kafka.Kafka41, Mode: replication.Always, Properties: map[string]string{"replica.fetch.wait.max.ms": "500"}})
+// BenchmarkCostOfTheWay measures acks=all with one leader and one follower. Only the proxy between them changes.
+// An iteration is a round, and the order of the proxies rotates.
+func BenchmarkCostOfTheWay(b *testing.B) {
+	c := launch(b, replication.Options{Version: kafka.Kafka41, Mode: replication.Always, Properties: map[string]string{"replica.fetch.wait.max.ms": "500"}})
 	c.Must(c.CreateAssigned(c.Ctx, "cost", costPartitions, []int32{2, 1}, map[string]string{"min.insync.replicas": "2"}))
 	producer, err := c.Client(kgo.RequiredAcks(kgo.AllISRAcks()), kgo.ProducerLinger(0))
 	c.Must(err)
@@ -42,7 +36,7 @@ func TestCostOfTheWay(t *testing.T) {
 	front, back := c.proxies.GateAddress(2), c.Node(2).ListenerAddress(replication.Listener)
 	tiergate := func(binary string) func() (*kafka.Process, error) {
 		return func() (*kafka.Process, error) {
-			g, err := gate.Start(c.Ctx, gate.Options{Binary: binary, Folder: t.TempDir(), Config: fmt.Sprintf(
+			g, err := gate.Start(c.Ctx, gate.Options{Binary: binary, Folder: b.TempDir(), Config: fmt.Sprintf(
 				"upstream: {bootstrap_servers: [%[2]q]}\nlisteners: [{name: replication, direct: {%[1]q: %[2]q}}]\nreplica_bootstrap: always\n", front, back)})
 			if err != nil {
 				return nil, err
@@ -59,13 +53,13 @@ func TestCostOfTheWay(t *testing.T) {
 	ways := []*way{
 		{name: "tiergate", start: tiergate(stand.Binary())},
 		{name: "HAProxy", start: func() (*kafka.Process, error) {
-			return gate.Relay{Program: gate.HAProxy, Listen: front, Broker: back, Threads: 2, Folder: t.TempDir()}.Start(c.Ctx)
+			return gate.Relay{Program: gate.HAProxy, Listen: front, Broker: back, Threads: 2, Folder: b.TempDir()}.Start(c.Ctx)
 		}},
 	}
 	if *baselineFlag != "" {
 		ways = append(ways, &way{name: "baseline", start: tiergate(*baselineFlag)})
 	}
-	for round := range *costFlag + 1 {
+	play := func(round int) {
 		for i := range ways {
 			w := ways[(i+round)%len(ways)]
 			process, err := w.start()
@@ -83,7 +77,7 @@ func TestCostOfTheWay(t *testing.T) {
 			_, full := measure(200_000, 0)
 			process.Kill()
 			longest := slices.Max(latencies)
-			t.Logf("round %2d %-8s the longest wait was %4.0f ms, for record %d", round, w.name, longest, slices.Index(latencies, longest))
+			b.Logf("round %2d %-8s the longest wait was %4.0f ms, for record %d", round, w.name, longest, slices.Index(latencies, longest))
 			for k, figure := range []float64{quantile(latencies, 0.5), quantile(latencies, 0.99), paced, full} {
 				if round > 0 { // the first one warms the brokers up
 					w.figures[k] = append(w.figures[k], figure)
@@ -91,13 +85,22 @@ func TestCostOfTheWay(t *testing.T) {
 			}
 		}
 	}
+	play(0)
+	for round := 1; b.Loop(); round++ {
+		play(round)
+	}
+
+	b.ReportMetric(0, "ns/op")
+	for k, unit := range []string{"p50-ms", "p99-ms", "paced-cpu-ms", "full-cpu-ms"} {
+		b.ReportMetric(quantile(ways[0].figures[k], 0.5), unit)
+	}
 	for k, name := range []string{"p50, ms", "p99, ms", "CPU at 1,000 records a second, ms", "CPU at full speed, ms"} {
 		for _, w := range ways {
 			var ratios []float64
 			for round, figure := range w.figures[k] {
 				ratios = append(ratios, ways[0].figures[k][round]/figure)
 			}
-			t.Logf("%-34s %-8s %s; tiergate has %s times that", name, w.name, spread(w.figures[k]), spread(ratios))
+			b.Logf("%-34s %-8s %s; tiergate has %s times that", name, w.name, spread(w.figures[k]), spread(ratios))
 		}
 	}
 }

@@ -16,6 +16,8 @@
 // also runs each repair that tiergate replicas prints, including that of an early start. TestRemoteLogFaults has a
 // replica that was built after retention, and a topic whose tiering was turned off and on.
 //
+// BenchmarkCostOfTheWay measures acks=all with tiergate and with HAProxy between two brokers (`make replica-cost`).
+//
 // # Reproducing Kafka's defects by hand
 //
 // Each recipe needs brokers with tiered storage, and __remote_log_metadata on a broker that stays up. Create a topic
