@@ -26,7 +26,7 @@ var update = flag.Bool("update", false, "write docs/dependencies.md")
 const dependenciesPage = "docs/dependencies.md"
 
 // released are the binaries of `make dist`, and platforms what it builds them for.
-func released() []string  { return []string{"tiergate", "loadtest"} }
+func released() []string  { return []string{"tiergate", "tiergate-loadtest"} }
 func platforms() []string { return []string{"linux/amd64", "linux/arm64", "darwin/arm64"} }
 
 // allowedLicences are those that a static binary under Apache-2.0 may be distributed with.
@@ -158,7 +158,7 @@ func linkedModules(t *testing.T) []*linkedModule {
 func (m *linkedModule) where() string {
 	where := "both"
 	switch {
-	case !m.binaries["loadtest"]:
+	case !m.binaries["tiergate-loadtest"]:
 		where = "tiergate"
 	case !m.binaries["tiergate"]:
 		where = "tiergate-loadtest"
