@@ -6,8 +6,6 @@ package config
 import (
 	"bytes"
 	"cmp"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -51,6 +49,9 @@ func readSecret(file File) (string, error) {
 	text = bytes.TrimSuffix(bytes.TrimSuffix(text, []byte("\n")), []byte("\r"))
 	if len(text) == 0 {
 		return "", &FileFault{file, "is empty"}
+	}
+	if !textfile.IsText(text) {
+		return "", &FileFault{file, textfile.ErrNotUTF8.Error()}
 	}
 	return string(text), nil
 }
@@ -123,18 +124,8 @@ func (p *TLSPasswords) PasswordFiles() []File {
 	})
 }
 
-// ReadKeyPair reads a certificate, with its intermediates, and its key. Without keyFile, the key is in
-// certFile. An error in one of the two is a *FileFault.
-func (p *TLSPasswords) ReadKeyPair(certFile, keyFile File) (tls.Certificate, error) {
-	keys, err := p.ReadKeys(KeyPair{CertFile: certFile, KeyFile: keyFile}, nil)
-	if err != nil {
-		return tls.Certificate{}, err
-	}
-	return *keys.First(), nil
-}
-
-// ReadKeys is ReadKeyPair for all keys of a store. If warn is not nil, it is called with a message for each key that is
-// skipped.
+// ReadKeys reads all keys of a store, with their certificates. Without a KeyFile, the key is in CertFile. An error in one
+// of the two is a *FileFault. If warn is not nil, it is called with a message for each key that is skipped.
 func (p *TLSPasswords) ReadKeys(files KeyPair, warn func(string)) (tlsfile.Keys, error) {
 	keys, err := p.keys(files, warn)
 	return keys, asFileFault(err)
@@ -154,25 +145,6 @@ func (p *TLSPasswords) keys(files KeyPair, warn func(string)) (tlsfile.Keys, err
 	}
 	cert.Warn = warn
 	return tlsfile.ReadKeys(cert, key, ofStore, ofKey, tlsfile.Alias{Name: string(files.KeyAlias), Setting: "key_alias"})
-}
-
-// ReadCAs reads CA certificates. An error in the file is a *FileFault.
-func (p *TLSPasswords) ReadCAs(file File) (*x509.CertPool, []*x509.Certificate, error) {
-	list, err := p.ReadAuthorities(file, nil)
-	if err != nil {
-		return nil, nil, err
-	}
-	return tlsfile.Pool(list), list, nil
-}
-
-// ReadKeyPair is TLSPasswords.ReadKeyPair for files without passwords.
-func ReadKeyPair(certFile, keyFile File) (tls.Certificate, error) {
-	return new(TLSPasswords).ReadKeyPair(certFile, keyFile)
-}
-
-// ReadCAs is TLSPasswords.ReadCAs for a file without a password.
-func ReadCAs(file File) (*x509.CertPool, []*x509.Certificate, error) {
-	return new(TLSPasswords).ReadCAs(file)
 }
 
 func readTLSFile(name File) (tlsfile.File, error) {

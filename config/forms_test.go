@@ -83,13 +83,14 @@ func TestFormsOfFiles(t *testing.T) {
 		return string(b)
 	}
 	for _, file := range []string{
-		"\uFEFF" + readmeFile, wide(binary.LittleEndian, "\uFEFF"+readmeFile), wide(binary.BigEndian, readmeFile),
+		"\uFEFF" + readmeFile, wide(binary.LittleEndian, "\uFEFF"+readmeFile), wide(binary.BigEndian, "\uFEFF"+readmeFile),
 		"---\n# a comment\n---\n" + readmeFile + "---\n",
 		"x-local: &local 127.0.0.1\nx-ports: &ports {bootstrap: '127.0.0.1:9192', nodes: '127.0.0.1:9200-9209', name: other}\n" +
 			"upstream: {bootstrap_servers: '127.0.0.1:29092'}\nlisteners: [{<<: *ports, name: clients, advertised_host: *local}]\n",
 	} {
 		sameAs(t, readmeFile, file)
 	}
+	wantFaults(t, wide(binary.BigEndian, readmeFile), "f: the file begins as UTF-32, or as UTF-16 without a byte order mark; want UTF-8")
 	wantFaults(t, with(t, "  bootstrap_servers", "\u00a0\u00a0bootstrap_servers"),
 		"f:2:1: found U+00A0, a no-break or invisible space: want plain spaces, here and in the lines below")
 	wantFaults(t, with(t, `["127.0.0.1:29092"]`, "SASL_SSL://a:9092"),
@@ -159,12 +160,13 @@ func TestKeyStores(t *testing.T) {
 			t.Fatal(err)
 		}
 		of := c.Upstream.TLS
-		pair, err := of.ReadKeyPair(of.CertFile, of.KeyFile)
+		keys, err := of.ReadKeys(KeyPair{CertFile: of.CertFile, KeyFile: of.KeyFile}, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		pool, _, err := of.ReadCAs(of.CAFile)
-		if err != nil || pool == nil || pair.Leaf.Subject.CommonName != "client" {
+		pair := keys.First()
+		cas, err := of.ReadAuthorities(of.CAFile, nil)
+		if err != nil || len(cas) == 0 || pair.Leaf.Subject.CommonName != "client" {
 			t.Errorf("%s: certificate %s, error %v", block, pair.Leaf.Subject, err)
 		}
 	}

@@ -292,6 +292,17 @@ func TestFilesWithByteOrderMark(t *testing.T) {
 	}
 }
 
+// A password in another encoding would only count as a failed login.
+func TestPasswordThatIsNotUTF8(t *testing.T) {
+	for _, content := range []string{"gr\xfcn", "\x3f\x04a\x00"} {
+		file := files(t, map[string][]byte{"p": []byte(content)}) + "/p"
+		_, err := (&SASL{PasswordFile: File(file)}).Password()
+		if want := strconv.Quote(file) + " is not UTF-8 text: save the file as UTF-8"; fmt.Sprint(err) != want {
+			t.Errorf("%q: got %v, want %s", content, err, want)
+		}
+	}
+}
+
 // A FIFO without a writer is refused rather than waited for.
 func TestFilesThatAreNoFiles(t *testing.T) {
 	dir := t.TempDir()

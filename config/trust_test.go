@@ -41,7 +41,7 @@ func TestSeveralAuthorities(t *testing.T) {
 			_, got, _ = strings.Cut(err.Error(), ".tls.")
 		} else {
 			of := c.Listeners[0].TLS
-			_, list, _ := of.ReadCAs(of.ClientCAFile)
+			list, _ := of.ReadAuthorities(of.ClientCAFile, nil)
 			got = fmt.Sprint(len(list), " of ", of.ClientCAFile)
 		}
 		if got = strings.ReplaceAll(got, dir+"/", ""); got != want {

@@ -22,25 +22,35 @@ func TestWordsForValues(t *testing.T) {
 	}
 }
 
-// The message names the slip and its line, not what follows from it.
+// The message names the slip, or the line at which the parser stopped because of it.
 func TestMistypedFiles(t *testing.T) {
+	const (
+		separator   = `want a colon and a space after a key, as in "key: value"`
+		misplaced   = "invalid YAML: mapping values are not allowed in this context"
+		nearby      = "; check this line and the one before: " + separator
+		indentation = "; check the indentation of this line and of the one before: keys of one block begin in the same column, after spaces, not tabs"
+		encoding    = "this text is not UTF-8: save the file as UTF-8"
+	)
 	const straight = `found a typographic quotation mark: want straight ones, " or ', here and in the lines below`
 	for _, c := range []struct{ from, to, want string }{
-		{"name: clients", "name:clients", `f:4:3: invalid YAML: missing space after the colon: want "name: ..."`},
-		{"name: clients", "name:clients # a\n\n", `f:4:3: invalid YAML: missing space after the colon: want "name: ..."`},
-		{"name: clients", "name = clients", `f:4:3: invalid YAML: found = after a key: want a colon and a space, "name: ..."`},
-		{"name: clients", "name clients", `f:4:3: invalid YAML: missing colon after the key: want "name: ..."`},
-		{"- name", "-name", `f:4:3: invalid YAML: missing space after the dash: want "- name: ..."`},
-		{"upstream:", "upstream", `f:1:1: invalid YAML: missing colon after the key: want "upstream: ..."`},
-		{"bootstrap: ", "bootstrap:", `f:5:5: invalid YAML: missing space after the colon: want "bootstrap: ..."`},
-		{"bootstrap_servers: ", "bootstrap_servers=", `f:2:3: upstream: found = after a key: want a colon and a space, "bootstrap_servers: ..."`},
+		{"name: clients", "name:clients", "f:5:14: " + misplaced + nearby},
+		{"name: clients", "name:clients # a\n\n", "f:7:5: invalid YAML: did not find expected '-' indicator" + indentation},
+		{"name: clients", "name = clients", "f:5:14: " + misplaced + nearby},
+		{"name: clients", "name clients", "f:5:14: " + misplaced + indentation},
+		{"- name", "-name", "f:5:14: " + misplaced + indentation},
+		{"upstream:", "upstream", "f:2:20: " + misplaced + indentation},
+		{"bootstrap: ", "bootstrap:", "f:5:5: invalid YAML: could not find expected ':'" + nearby},
+		{"bootstrap_servers: ", "bootstrap_servers=", "f:2:3: upstream: " + separator},
 		{`"127.0.0.1:9192"`, "“127.0.0.1:9192”", "f:5:16: " + straight},
-		{`"127.0.0.1:29092"`, "\x93a:1, b:1\x94", "f:2:23: " + straight},
+		{`"127.0.0.1:29092"`, "\x93a:1, b:1\x94", "f:2:23: " + encoding},
+		{"clients", "m\xfcller", "f:4:11: " + encoding},
 	} {
 		wantFaults(t, with(t, c.from, c.to), c.want)
 	}
 	for more, want := range map[string]string{
-		"log: {level = debug}":           `f:11:7: log.level: found = after a key: want a colon and a space, "level: ..."`,
+		"log: {level = debug}":           "f:11:7: log: " + separator,
+		"log: {level:debug}":             "f:11:7: " + separator,
+		"log: level:debug":               "f:11:6: log: " + separator,
 		"log.level: debug":               "f:11:1: log.level: a key has no dots: want a block for each part, log: {level: ...}",
 		"monitor: {enabled: true}":       "f:11:11: monitor.enabled: unknown key: the block itself turns this on; remove the key, or remove the whole block to turn it off",
 		"monitor:\n  topics: *\n":        `f:12:12: invalid YAML: text that begins with * needs quotes, as in "*"`,
@@ -62,9 +72,6 @@ func TestValuesWithOddCharacters(t *testing.T) {
 			t.Errorf("%q: got %q and the notes %q, want %q and %q", user, got, c.Notes(), want, notes)
 		}
 	}
-	const note = "f:2:58: upstream.sasl.username: this value is not UTF-8, and was read as Windows-1252: save the file as UTF-8"
-	f("m\xfcller", "müller", note)
-	f("\x8aimon\x80\x9f", "Šimon€Ÿ", note)
 	f("müller", "müller")
 	// Releases have read this value, so it stays valid.
 	f("‘alice’", "‘alice’", `f:2:58: upstream.sasl.username: the typographic quotation mark is a part of this value: to quote it, write straight ones, " or '`)

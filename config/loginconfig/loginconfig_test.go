@@ -87,7 +87,7 @@ func TestEnabledProtocolsAreExported(t *testing.T) {
 		"TLSv1.2,TLSv1.3": "  tls: {}\n",
 		"TLSv1.2":         "  tls:\n    cipher_suites: [\"TLS_ECDHE_",
 	} {
-		l, err := login.FromMap(map[string]string{"security.protocol": "SSL", "ssl.enabled.protocols": protocols})
+		l, err := login.JavaOfTools().Login(map[string]string{"security.protocol": "SSL", "ssl.enabled.protocols": protocols})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -132,7 +132,7 @@ func TestTLSOfTheTokenEndpoint(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, file := range map[string]config.File{"brokers": cfg.Upstream.TLS.CAFile, "endpoint": cfg.Upstream.SASL.TokenEndpointTLS.CAFile} {
-		if _, cas, err := config.ReadCAs(file); err != nil || cas[0].Subject.CommonName != name {
+		if cas, err := new(config.TLSPasswords).ReadAuthorities(file, nil); err != nil || cas[0].Subject.CommonName != name {
 			t.Errorf("%s does not have the CA of the %s: %v", file, name, err)
 		}
 	}

@@ -76,12 +76,6 @@ func FromProperties(file string) (l Login, ignored []string, err error) {
 	return l, ignored, nil
 }
 
-// FromMap returns the login of properties that ReadProperties has read. The keys are those of a
-// client, without the prefix of a listener. It ignores other keys, and does not change the map.
-func FromMap(properties map[string]string) (Login, error) {
-	return JavaOfTools().Login(properties)
-}
-
 // needProtocol reports whether there are keys of TLS or SASL, and no security.protocol that turns them on.
 func (p javaProperties) needProtocol() bool {
 	return strings.TrimSpace(p["security.protocol"]) == "" && slices.ContainsFunc(slices.Collect(maps.Keys(p)), func(key string) bool {
@@ -365,6 +359,9 @@ func SecretFile(file string) func() (string, error) {
 		secret := strings.TrimSpace(string(content))
 		if secret == "" {
 			return "", fmt.Errorf("%s is empty", file)
+		}
+		if !textfile.IsText(content) {
+			return "", fmt.Errorf("%s %w", file, textfile.ErrNotUTF8)
 		}
 		return secret, nil
 	}

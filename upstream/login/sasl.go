@@ -22,6 +22,7 @@ import (
 	"golang.org/x/oauth2/clientcredentials"
 
 	"tiergate/internal/input/parse"
+	"tiergate/internal/input/textfile"
 	"tiergate/upstream/login/lockout"
 )
 
@@ -120,7 +121,8 @@ func (s *SASL) fingerprint() lockout.Fingerprint {
 	read := s.Password
 	switch {
 	case s.Mechanism == AWSMSKIAM:
-		read = SecretFile(awsCredentialsFile())
+		content, _ := textfile.Read(awsCredentialsFile(), maxFileSize) // Its comments may have any encoding.
+		return s.fingerprintOf(strings.TrimSpace(string(content)))
 	case s.Mechanism == OAuthBearer && s.TokenFile != "":
 		read = SecretFile(s.TokenFile)
 	}

@@ -4,29 +4,21 @@
 package login
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"strconv"
 	"strings"
 	"unicode/utf16"
+	"unicode/utf8"
 
 	"github.com/magiconair/properties"
 
 	"tiergate/internal/input/textfile"
 )
 
-// ReadProperties reads a properties file as Kafka's brokers and Java clients do. It replaces the variables of the
-// file's config.providers from files, directories and the environment. As in Kafka, a variable without a value
-// stays unchanged. The file may have at most 4 MiB.
-func ReadProperties(file string) (map[string]string, error) {
-	p, err := ReadUnresolved(file)
-	if err != nil {
-		return nil, err
-	}
-	return resolved(file, p)
-}
-
-// ReadUnresolved is ReadProperties without the replacement of variables, for Java.Resolve.
+// ReadUnresolved reads a properties file of at most 4 MiB as Kafka's brokers and Java clients do. It leaves the
+// variables to Java.Resolve.
 func ReadUnresolved(file string) (map[string]string, error) {
 	content, isUnicode, err := textfile.ReadUnicode(file, maxFileSize)
 	if err != nil {
@@ -38,7 +30,8 @@ func ReadUnresolved(file string) (map[string]string, error) {
 	return parsed(file, latin1(content)) // as java.util.Properties
 }
 
-// readClientProperties is ReadProperties for a file that may also be one of librdkafka.
+// readClientProperties reads the file of a Java client or of librdkafka. It replaces the variables of the file's
+// config.providers. As in Kafka, a variable without a value stays unchanged.
 func readClientProperties(file string) (javaProperties, error) {
 	content, isUnicode, err := textfile.ReadUnicode(file, maxFileSize)
 	if err != nil {
@@ -57,20 +50,15 @@ func readClientProperties(file string) (javaProperties, error) {
 	if err != nil {
 		return nil, err
 	}
-	return resolved(file, p)
-}
-
-func parsed(file, text string) (javaProperties, error) {
-	p, err := javaSyntax(text)
+	p, err = p.resolve(Java{})
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
 	return p, nil
 }
 
-// resolved replaces the variables of a file.
-func resolved(file string, p javaProperties) (javaProperties, error) {
-	p, err := p.resolve(Java{})
+func parsed(file, text string) (javaProperties, error) {
+	p, err := javaSyntax(text)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
@@ -115,10 +103,15 @@ func kcatSyntax(text string) (p javaProperties, ok bool) {
 // maxProperties bounds the keys of a file. A broker has about 300.
 const maxProperties = 100_000
 
+var errValueNotUTF8 = errors.New("a value is not UTF-8: save the file as UTF-8")
+
 // javaSyntax parses the format of java.util.Properties.
 func javaSyntax(text string) (javaProperties, error) {
 	if text = joinLines(text); strings.Count(text, "\n") > maxProperties {
 		return nil, fmt.Errorf("it has more than %d keys", maxProperties)
+	}
+	if !utf8.ValidString(text) { // The library would replace the bytes.
+		return nil, errValueNotUTF8
 	}
 	text = escapes.ReplaceAllStringFunc(text, joinSurrogates)
 	loader := properties.Loader{Encoding: properties.UTF8, DisableExpansion: true}
@@ -127,6 +120,17 @@ func javaSyntax(text string) (javaProperties, error) {
 		return nil, errNotProperties
 	}
 	return loaded.Map(), nil
+}
+
+// PropertyValue returns what Kafka reads when a script has written a text after "key=" without quoting it. For
+// example, the two characters \n in a PEM certificate become a line break.
+func PropertyValue(text string) string {
+	line, _, _ := strings.Cut(joinLines("key="+latin1([]byte(text))), "\n")
+	p, err := javaSyntax(line)
+	if err != nil {
+		return text // Kafka does not start with such a property, so no broker uses the text.
+	}
+	return p["key"]
 }
 
 // joinLines joins continued lines, and drops comments. The library refuses a continued key, and a

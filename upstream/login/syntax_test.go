@@ -4,9 +4,12 @@
 package login
 
 import (
+	"errors"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"tiergate/internal/input/textfile"
 )
 
 // The passwords that Java's client and kcat send. test/e2e/identity compares with the real ones.
@@ -57,12 +60,35 @@ func TestReadProperties(t *testing.T) {
 	t.Setenv("NODE", "7")
 	dir := files(t, "config.providers=env\nconfig.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider\n"+
 		"node.id=${env:NODE}\nsecurity.protocol=SSL\nssl.keystore.location=DIR/client.pem\nssl.endpoint.identification.algorithm=none")
-	p, err := ReadProperties(filepath.Join(dir, "client.properties"))
+	p, err := readClientProperties(filepath.Join(dir, "client.properties"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, err := FromMap(p)
+	l, err := JavaOfTools().Login(p)
 	if err != nil || p["node.id"] != "7" || len(p) != 6 || describe(t, l) != "TLS as=client any host" {
 		t.Errorf("%v: %s, %v", p, describe(t, l), err)
+	}
+}
+
+func TestSecretsThatAreNotUTF8(t *testing.T) {
+	file := filepath.Join(files(t, "sasl.username = a\nsasl.password = gr\xfcn"), "client.properties")
+	if _, err := SecretFile(file)(); !errors.Is(err, textfile.ErrNotUTF8) {
+		t.Errorf("as a password: %v", err)
+	}
+	if _, err := readClientProperties(file); !errors.Is(err, errValueNotUTF8) {
+		t.Errorf("as properties of librdkafka: %v", err)
+	}
+	if p, err := ReadUnresolved(file); err != nil || p["sasl.password"] != "grün" {
+		t.Errorf("as properties of Java: %q, %v", p, err)
+	}
+}
+
+func TestPropertyValue(t *testing.T) {
+	for text, want := range map[string]string{
+		"": "", " =a ": "=a ", `a\nb\\n\u00e4\x`: "a\nb\\näx", "a\\\r\n  #b\nc=d": "a#b", `a\`: "a", "ä": "Ã¤", "${a}": "${a}", `\user`: `\user`,
+	} {
+		if got := PropertyValue(text); got != want {
+			t.Errorf("%q: got %q, want %q", text, got, want)
+		}
 	}
 }

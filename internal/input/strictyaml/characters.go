@@ -29,9 +29,6 @@ func (d *Decoder) noteCharacters(path string, n *Node) {
 	if first, _ := utf8.DecodeRuneInString(n.Value); n.Style == 0 && strings.ContainsRune(curlyQuotes, first) {
 		d.Note(path, `the typographic quotation mark is a part of this value: to quote it, write straight ones, " or '`)
 	}
-	if strings.ContainsAny(n.Value, d.guessed) {
-		d.Note(path, "this value is not UTF-8, and was read as Windows-1252: save the file as UTF-8")
-	}
 }
 
 // lookalike explains faults that are caused by a look-alike character, which YAML reads as a part of the key or value.

@@ -17,7 +17,14 @@ import (
 	"tiergate/internal/input/textfile"
 )
 
-var errTooDeep = fmt.Errorf("nested more than %d levels deep", maxDepth)
+var (
+	errTooDeep   = fmt.Errorf("nested more than %d levels deep", maxDepth)
+	errNotUTF8   = errors.New("this text is not UTF-8: save the file as UTF-8")
+	errSeparator = errors.New(`want a colon and a space after a key, as in "key: value"`)
+)
+
+// notUTF8 stands for bytes of another encoding, which the library would refuse even in a comment. It is a noncharacter.
+const notUTF8 = "\uFDD3"
 
 // document returns the content of the file's only document; nil after a fault.
 func (d *Decoder) document(content []byte) *Node {
@@ -29,7 +36,9 @@ func (d *Decoder) document(content []byte) *Node {
 		d.Fault("", "the file %v", err)
 		return nil
 	}
-	if d.source, d.guessed = textfile.GuessWindows1252(textfile.Lines(content)); strings.ContainsRune(d.source, 0) {
+	text := string(textfile.Lines(content))
+	d.source = strings.ToValidUTF8(text, "\uFFFD")
+	if strings.ContainsRune(d.source, 0) {
 		d.Fault("", "the file is not text: want YAML")
 		return nil
 	}
@@ -37,7 +46,8 @@ func (d *Decoder) document(content []byte) *Node {
 		d.Fault("", "the file has more than %d lines and commas", maxValues)
 		return nil
 	}
-	text, documents, err := loadMended(maskVariables(strings.Map(printable, d.source)))
+	text = maskVariables(strings.Map(printable, strings.ToValidUTF8(text, notUTF8)))
+	documents, err := load(text)
 	switch {
 	case err != nil:
 		d.syntax(text, err)
@@ -97,7 +107,7 @@ type extent struct {
 // measured.
 type extents map[*Node]extent
 
-// measure returns the extent of a node, or where it exceeds a limit.
+// measure returns the extent of a node, or where it exceeds a limit or would be misread.
 func (known extents) measure(n *Node) (extent, Place, error) {
 	if n.Kind == yaml.AliasNode {
 		e, ok := known[n.Alias]
@@ -107,7 +117,13 @@ func (known extents) measure(n *Node) (extent, Place, error) {
 		return e, Place{}, nil
 	}
 	e := extent{values: 1, bytes: int64(len(n.Value))}
-	for _, child := range n.Content {
+	if strings.Contains(n.Value, notUTF8) {
+		return e, PlaceOf(n), errNotUTF8
+	}
+	for i, child := range n.Content {
+		if IsMapping(n) && InBrackets(n) && i%2 == 0 && lacksSpace(child, n.Content[i+1]) {
+			return e, PlaceOf(child), errSeparator
+		}
 		of, at, err := known.measure(child)
 		if err != nil {
 			return e, at, err
@@ -124,6 +140,11 @@ func (known extents) measure(n *Node) (extent, Place, error) {
 		known[n] = e
 	}
 	return e, Place{}, nil
+}
+
+// lacksSpace reports whether YAML has read a key and its value as one key: {level:debug}.
+func lacksSpace(key, value *Node) bool {
+	return key.Style == 0 && strings.Contains(key.Value, ":") && isNull(value) && value.Value == ""
 }
 
 // resolve returns what an alias stands for, or the node itself.

@@ -6,6 +6,8 @@ package strictyaml
 import (
 	"reflect"
 	"strings"
+
+	"github.com/agnivade/levenshtein"
 )
 
 // Field is a key of a mapping, and the field that it fills.
@@ -49,30 +51,9 @@ func Nearest(text string, known []string) string {
 		if len(text) > 2*len(k)+1 {
 			continue // too far, and a long text would take long
 		}
-		if n := editDistance(strings.ToLower(text), k); n < least {
+		if n := levenshtein.ComputeDistance(strings.ToLower(text), k); n < least {
 			best, least = k, n
 		}
 	}
 	return best
-}
-
-// editDistance is the number of bytes to insert, delete or replace to get from a to b.
-func editDistance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		above := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			cost := above
-			if a[i] != b[j] {
-				cost++
-			}
-			above = row[j+1]
-			row[j+1] = min(cost, above+1, row[j]+1)
-		}
-	}
-	return row[len(b)]
 }

@@ -6,6 +6,7 @@ package strictyaml
 import (
 	"fmt"
 	"reflect"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -90,10 +91,8 @@ func (d *Decoder) unknown(path string, e Entry, known []string) {
 		d.dropped++
 		return
 	}
-	if strings.ContainsAny(e.Key, " =") && d.mistyped(e.Key) != "" { // the key includes its value
-		meant := Join(path, keyAndRest.FindStringSubmatch(e.Key)[3])
-		d.Faulty[meant] = true
-		d.FaultAt(e.At, meant, "%s", d.mistyped(e.Key))
+	if strings.ContainsAny(e.Key, " =") && d.includesValue(e.Key) {
+		d.FaultAt(e.At, path, "%v", errSeparator)
 		return
 	}
 	if meant := Nearest(e.Key, known); meant != "" {
@@ -120,6 +119,15 @@ func (d *Decoder) unknown(path string, e Entry, known []string) {
 	default:
 		d.FaultAt(e.At, key, "unknown key: want one of %s", strings.Join(known, ", "))
 	}
+}
+
+// firstWord is the word at the start of a text that may be a mistyped key with its value.
+var firstWord = regexp.MustCompile(`^-? *(\w+)[ \t:=]`)
+
+// includesValue reports whether a text is a known key and its value, which can be a secret that no fault may quote.
+func (d *Decoder) includesValue(text string) bool {
+	m := firstWord.FindStringSubmatch(text)
+	return m != nil && (strings.Contains(text, "=") || len(d.elsewhere(m[1])) > 0)
 }
 
 // elsewhere returns the quoted paths of the keys and blocks of a name.

@@ -70,10 +70,6 @@ type Decoder struct {
 	schema Schema
 	file   string
 	source string
-	// guessed are the characters of the source that are not UTF-8 in the file.
-	guessed string
-	// root is the type of the whole file.
-	root reflect.Type
 	// switches are the paths of the blocks that are on if the file has them.
 	switches map[string]bool
 	// literal is set while a field without variables is read.
@@ -100,7 +96,6 @@ func (d *Decoder) Source() string { return d.source }
 // Decode fills the struct that into points to. It returns false if the file as a whole is invalid,
 // so that further checks make no sense. Err has the faults.
 func (d *Decoder) Decode(content []byte, into any) bool {
-	d.root = reflect.TypeOf(into)
 	if root := d.document(content); root != nil {
 		d.Value("", root, into)
 		return !d.Faulty[""]

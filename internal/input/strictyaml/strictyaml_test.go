@@ -73,16 +73,41 @@ func TestAnchors(t *testing.T) {
 	})
 }
 
-// Earlier releases accepted most of these, with another YAML library.
-func TestSlips(t *testing.T) {
+func TestOddButValid(t *testing.T) {
 	check(t, map[string]string{
-		`{text:a, list:[b,c], map:{d:"e, f", g:h:1}}`: "a [b c] map[d:e, f g:h:1]",
-		"text: 'ä'#one\nlist: [b]#two":                "ä [b]",
-		`{"text": "\ud83d\ude00\/"}`:                  "😀/",
-		"%YAML 1.2\n---\ntext: a":                     "a",
-		"# Gr\xf6\xdfe \f \u2028 \u0085 x\ntext: a":   "a",
-		"text:\ta\n  \t\nlist: [?b]":                  "a [?b]",
-		"prose: |\n  \u00a0a":                         "a",
+		`{"text":"😀\/", "list":["b"]}`:              "😀/ [b]",
+		"# Gr\xf6\xdfe \f \u2028 \u0085 x\ntext: a": "a",
+		"text:\ta\n  \t\nlist: [?b]":                "a [?b]",
+		"prose: |\n  \u00a0a":                       "a",
+		"prose: |\n  a\n  \tb":                      "a\n\tb",
+		"map: {a:1: b}":                             "map[a:1:b]",
+	})
+}
+
+// A slip is refused with its position, and its message quotes no value.
+func TestSlips(t *testing.T) {
+	const (
+		separator   = `want a colon and a space after a key, as in "key: value"`
+		encoding    = "this text is not UTF-8: save the file as UTF-8"
+		indentation = "; check the indentation of this line and of the one before: keys of one block begin in the same column, after spaces, not tabs"
+	)
+	check(t, map[string]string{
+		"{text:secret}":            "f:1:2: " + separator,
+		`map: {a: b, d:"e, f"}`:    "f:1:13: " + separator,
+		"{text = secret}":          "f:1:2: " + separator,
+		"map: password=secret":     "f:1:6: map: " + separator,
+		"{list:[b,c]}":             "f:1:7: invalid YAML: did not find expected ',' or '}' while parsing a flow mapping that begins on line 1",
+		"text: 'ä'#one":            "f:1:10: invalid YAML: found a comment without preceding whitespace",
+		`{"text": "\ud83d\ude00"}`: "f:1:13: invalid YAML: found invalid Unicode character escape code while scanning a quoted scalar that begins on line 1",
+		"%YAML 1.2\n---\ntext: a":  "f:1:1: invalid YAML: this version is not supported: remove the line with %YAML",
+		"map:\n  \ta: b":           "f:2:3: invalid YAML: found a tab character where an indentation space is expected" + indentation,
+		"map:\n  a: b\n  \tc: d":   "f:3:3: invalid YAML: found a tab character that violates indentation" + indentation,
+		"list:\n  \t- a":           "f:2:3: invalid YAML: found a tab character where an indentation space is expected" + indentation,
+		"map:\n\ta: b":             "f:2:1: invalid YAML: found character that cannot start any token" + indentation,
+		"text: gr\xfcn":            "f:1:7: " + encoding,
+		"prose: |\n  gr\xfcn":      "f:1:8: " + encoding,
+		"map: {gr\xfcn: a}":        "f:1:7: " + encoding,
+		"n: 1\ntext:\xa0a\n":       "f:2:1: invalid YAML: " + encoding,
 	})
 }
 

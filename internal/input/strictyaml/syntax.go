@@ -19,6 +19,8 @@ var (
 	slashComment = regexp.MustCompile(`(^|\s)//`)
 	// wrongIndentation matches messages of the library whose usual cause is the indentation.
 	wrongIndentation = regexp.MustCompile(`not allowed in this context|expected key|expected '-'|expected ':'|<document start>|tab character`)
+	// noSeparator is a key that has no colon and space after it. A host with a port does not match.
+	noSeparator = regexp.MustCompile(`(?m)^[ -]*\w+( *=|:[^\s\d])`)
 	// unfinished matches messages that the library has only at the end of what they are about.
 	unfinished = regexp.MustCompile(`end of stream|document indicator|expected ':'`)
 )
@@ -35,15 +37,17 @@ func (d *Decoder) syntax(text string, err error) {
 	if unfinished.MatchString(message) && syntax.ContextMark.Line > 0 {
 		at = Place{syntax.ContextMark.Line, syntax.ContextMark.Column}
 	}
-	if wrongIndentation.MatchString(message) && d.mistypedAt(text, at.Line) {
-		return
-	}
-	_, above := lineAt(text, at.Line-1)
-	_, line := lineAt(text, at.Line)
+	above := lineAt(text, at.Line-1)
+	line := lineAt(text, at.Line)
+	content, _, _ := strings.Cut(line, "#")
 	switch indentation := line[:len(line)-len(strings.TrimLeft(line, " \t"))]; {
 	case strings.Contains(message, errTooDeep.Error()):
 		d.FaultAt(at, "", "%v", errTooDeep)
 		return
+	case strings.Contains(content, notUTF8):
+		message = errNotUTF8.Error()
+	case strings.Contains(message, "incompatible YAML document"):
+		message = "this version is not supported: remove the line with %YAML"
 	case strings.Contains(syntax.ContextMsg, "scanning an alias"):
 		message = `text that begins with * needs quotes, as in "*"`
 	case strings.Contains(syntax.ContextMsg, "scanning an anchor"):
@@ -56,6 +60,8 @@ func (d *Decoder) syntax(text string, err error) {
 		message += "; a comment begins with #, not with //"
 	case bareIPv6.MatchString(line):
 		message += `; an IPv6 address needs quotes: "[::1]:9092"`
+	case wrongIndentation.MatchString(message) && noSeparator.MatchString(above+"\n"+line):
+		message += "; check this line and the one before: " + errSeparator.Error()
 	case strings.Contains(message, "cannot start any token") && !strings.Contains(indentation, "\t"):
 		message += "; text that begins with it needs quotes"
 	case strings.Contains(message, "cannot start any token") || wrongIndentation.MatchString(message):
@@ -66,4 +72,12 @@ func (d *Decoder) syntax(text string, err error) {
 		message += fmt.Sprintf(" %s that begins on line %d", syntax.ContextMsg, syntax.ContextMark.Line)
 	}
 	d.FaultAt(at, "", "invalid YAML: %s", message)
+}
+
+// lineAt returns a line without its end, or "" if there is no such line.
+func lineAt(text string, number int) string {
+	if lines := strings.Split(text, "\n"); number >= 1 && number <= len(lines) {
+		return lines[number-1]
+	}
+	return ""
 }

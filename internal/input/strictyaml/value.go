@@ -155,8 +155,8 @@ func (d *Decoder) properties(path string, n *Node, into reflect.Value) {
 func (d *Decoder) Mismatch(path string, n *Node, target any) {
 	found := " (a mapping)"
 	switch n = resolve(n); {
-	case n.Kind == yaml.ScalarNode && n.Style == 0 && strings.ContainsAny(n.Value, ":=") && d.mistyped(n.Value) != "":
-		d.Fault(path, "%s", d.mistyped(n.Value))
+	case n.Kind == yaml.ScalarNode && n.Style == 0 && strings.ContainsAny(n.Value, ":=") && d.includesValue(n.Value):
+		d.Fault(path, "%v", errSeparator)
 		return
 	case n.Kind == yaml.ScalarNode && path == "": // a file of another kind, such as a key
 		found = " (text)"

@@ -1,8 +1,8 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package textfile reads the files that users name, as their editors save them: with or without
-// a byte order mark, in UTF-8, UTF-16 or UTF-32, with any line ends. Every read has a size limit.
+// Package textfile reads the files that users name, as their editors save them: in UTF-8 with or without
+// a byte order mark, or in UTF-16 with one, and with any line ends. Every read has a size limit.
 package textfile
 
 import (
@@ -15,6 +15,10 @@ import (
 	"path/filepath"
 	"strings"
 	"syscall"
+	"unicode/utf8"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // MiB is a limit of size.
@@ -82,6 +86,26 @@ func readAll(f *os.File, limit MiB) (content []byte, decoded bool, err error) {
 	return content, !bytes.Equal(content, raw), nil
 }
 
+// Decode removes a byte order mark, and converts the UTF-16 that such a mark announces to UTF-8. All other content,
+// such as a key store, is returned unchanged.
+func Decode(content []byte) ([]byte, error) {
+	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), content)
+	head := text[:min(len(text), 4)]
+	switch zero := bytes.IndexByte(head, 0); {
+	case (zero == 0 || zero == 1) && len(bytes.Trim(head, "\x00")) > 0: // No key store, keytab or ticket cache begins so.
+		return nil, errors.New("begins as UTF-32, or as UTF-16 without a byte order mark; want UTF-8")
+	case !bytes.HasSuffix(content, text) && bytes.ContainsRune(text, utf8.RuneError): // The library replaces invalid UTF-16.
+		return nil, errors.New("begins as UTF-16, but is damaged or incomplete; want UTF-8")
+	}
+	return text, err
+}
+
+// ErrNotUTF8 follows the name of a file that has a password or a token in another encoding.
+var ErrNotUTF8 = errors.New("is not UTF-8 text: save the file as UTF-8")
+
+// IsText reports whether content is UTF-8 without the zero bytes that UTF-16 has.
+func IsText(content []byte) bool { return utf8.Valid(content) && bytes.IndexByte(content, 0) < 0 }
+
 // Resolve returns the path of a file. A relative name starts in the directory folder. A name that begins with ~/ starts
 // in the home directory, unless the file exists in a directory that is really called ~.
 func Resolve(folder, name string) string {
@@ -103,4 +127,12 @@ func Resolve(folder, name string) string {
 // Lines returns text with LF for every CRLF and CR.
 func Lines(text []byte) []byte {
 	return bytes.ReplaceAll(bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")), []byte("\r"), []byte("\n"))
+}
+
+// Absolute returns the path of a file for use from another directory. An empty name stays empty.
+func Absolute(name string) string {
+	if abs, err := filepath.Abs(Resolve("", name)); name != "" && err == nil {
+		return abs
+	}
+	return name
 }

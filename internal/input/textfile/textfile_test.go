@@ -13,21 +13,40 @@ import (
 func TestDecode(t *testing.T) {
 	for _, content := range []string{
 		"aä😀", "\xef\xbb\xbfaä😀",
-		"\xff\xfea\x00\xe4\x00\x3d\xd8\x00\xde", "a\x00\xe4\x00\x3d\xd8\x00\xde",
-		"\xfe\xff\x00a\x00\xe4\xd8\x3d\xde\x00", "\x00a\x00\xe4\xd8\x3d\xde\x00",
-		"\xff\xfe\x00\x00a\x00\x00\x00\xe4\x00\x00\x00\x00\xf6\x01\x00", "\x00\x00\x00a\x00\x00\x00\xe4\x00\x01\xf6\x00",
+		"\xff\xfea\x00\xe4\x00\x3d\xd8\x00\xde", "\xfe\xff\x00a\x00\xe4\xd8\x3d\xde\x00",
 	} {
 		if got, err := Decode([]byte(content)); string(got) != "aä😀" || err != nil {
 			t.Errorf("%q: got %q, %v", content, got, err)
 		}
 	}
-	for _, content := range []string{"", "a", "caf\xe9\r\n", "\x30\x82\x00\x00", "\xfe\xed\xfe\xed\x00\x00"} {
+	for _, content := range []string{"", "a", "caf\xe9\r\n", "\x30\x82\x00\x00", "\xfe\xed\xfe\xed\x00\x00", "\x05\x02\x00\x00\xef\xbf\xbd\xff"} {
 		if got, err := Decode([]byte(content)); string(got) != content || err != nil {
 			t.Errorf("%q: got %q, %v; want it unchanged", content, got, err)
 		}
 	}
-	if _, err := Decode([]byte("\xff\xfea")); fmt.Sprint(err) != "begins as UTF-16, but is damaged or incomplete; want UTF-8" {
-		t.Errorf("half a character: %v", err)
+	if got, err := Decode([]byte("\uFEFFcaf\xe9")); string(got) != "caf\xe9" || err != nil {
+		t.Errorf("got %q, %v; want the bytes after the mark unchanged", got, err)
+	}
+}
+
+func TestRefusedEncodings(t *testing.T) {
+	const (
+		damaged  = "begins as UTF-16, but is damaged or incomplete; want UTF-8"
+		unmarked = "begins as UTF-32, or as UTF-16 without a byte order mark; want UTF-8"
+	)
+	for content, want := range map[string]string{
+		"\xff\xfea":                     damaged,
+		"\xff\xfea\x00\x3d\xd8b\x00":    damaged,
+		"a\x00\xe4\x00":                 unmarked,
+		"\x00a\x00\xe4":                 unmarked,
+		"\xff\xfe\x00\x00a\x00\x00\x00": unmarked,
+		"\x00\x00\xfe\xff\x00\x00\x00a": unmarked,
+		"a\x00\x00\x00":                 unmarked,
+		"\x00\x00\x00a":                 unmarked,
+	} {
+		if _, err := Decode([]byte(content)); fmt.Sprint(err) != want {
+			t.Errorf("%q: got %v, want %s", content, err, want)
+		}
 	}
 }
 

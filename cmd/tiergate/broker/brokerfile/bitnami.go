@@ -133,7 +133,7 @@ func (c container) setBitnamiTLS(config configuration) {
 	}
 	if password := c.variables["KAFKA_CERTIFICATE_PASSWORD"]; password != "" {
 		for _, key := range passwords {
-			p[key] = propertyValue(password)
+			p[key] = login.PropertyValue(password)
 		}
 	}
 }
@@ -173,5 +173,5 @@ func (config configuration) setLogin(listener, mechanism, user, password string)
 		return
 	}
 	entry := fmt.Sprintf(`%s required username="%s" password="%s";`, module, user, password)
-	config.properties[jaasKey(listener, mechanism)] = propertyValue(entry)
+	config.properties[jaasKey(listener, mechanism)] = login.PropertyValue(entry)
 }

@@ -11,9 +11,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"tiergate/internal/input/textfile"
@@ -130,7 +128,7 @@ func (c container) setPassword(config configuration, key, variable string) {
 	if err != nil {
 		config.faults[key] = fmt.Errorf("%s: %w", variable, err)
 	}
-	config.properties[key] = propertyValue(password)
+	config.properties[key] = login.PropertyValue(password)
 }
 
 // substitute returns what a shell makes of $(cat file).
@@ -144,7 +142,7 @@ func (c container) propertiesOf(prefix string, keyOf func(variable string) strin
 	found := properties{}
 	for _, name := range slices.Sorted(maps.Keys(c.variables)) {
 		if strings.HasPrefix(name, prefix) {
-			found[keyOf(name)] = propertyValue(c.variables[name])
+			found[keyOf(name)] = login.PropertyValue(c.variables[name])
 		}
 	}
 	return found
@@ -160,45 +158,4 @@ func (c container) firstExisting(paths ...string) string {
 		}
 	}
 	return ""
-}
-
-var (
-	// logicalLine ends at the first line break that has no backslash in front of it.
-	logicalLine = regexp.MustCompile(`^(?:[^\\\r\n]|\\\r\n|\\(?s:.))*`)
-	// continuation is a backslash at the end of a line, with the indentation of the next line, or an escaped backslash.
-	continuation = regexp.MustCompile(`\\\\|\\(?:\r\n|\r|\n)[ \t\f]*`)
-	escape       = regexp.MustCompile(`\\u[[:xdigit:]]{4}|\\.`)
-)
-
-// propertyValue returns what Kafka reads when an image has written a text after "key=" without quoting it. For
-// example, the two characters \n in a PEM certificate become a line break. Source: java.util.Properties.load.
-func propertyValue(text string) string {
-	joined := continuation.ReplaceAllStringFunc(logicalLine.FindString(text), func(match string) string {
-		if match == `\\` {
-			return match
-		}
-		return ""
-	})
-	var latin1 strings.Builder // the images write UTF-8, but Kafka reads ISO 8859-1
-	for _, b := range []byte(strings.TrimLeft(joined, " \t\f")) {
-		latin1.WriteRune(rune(b))
-	}
-	return escape.ReplaceAllStringFunc(latin1.String(), unescape)
-}
-
-func unescape(sequence string) string {
-	switch sequence {
-	case `\n`:
-		return "\n"
-	case `\r`:
-		return "\r"
-	case `\t`:
-		return "\t"
-	case `\f`:
-		return "\f"
-	}
-	if code, err := strconv.ParseUint(strings.TrimPrefix(sequence, `\u`), 16, 16); err == nil {
-		return string(rune(code))
-	}
-	return sequence[1:]
 }
