@@ -200,6 +200,15 @@ func (c *Cursor) String() []byte {
 	return c.Skip(n)
 }
 
+// TopicName reads the name of a topic, which must not be null.
+func (c *Cursor) TopicName() []byte {
+	name := c.String()
+	if name == nil {
+		c.Fail("null topic name")
+	}
+	return name
+}
+
 // Bytes reads bytes or nullable bytes (records among them); null comes back as nil.
 func (c *Cursor) Bytes() []byte {
 	n := c.length(func() int { return int(c.Int32()) })

@@ -14,6 +14,7 @@ import (
 
 	"tiergate/internal/input/strictyaml"
 	"tiergate/internal/input/tlsfile"
+	"tiergate/internal/output"
 )
 
 // Names returns the files or directories of a key that accepts a list of them. A File holds such a list with one name
@@ -29,11 +30,7 @@ func (f File) Names() (names []File) {
 func (f File) String() string { return strings.ReplaceAll(string(f), "\n", ", ") }
 
 func joinFiles(names []File) File {
-	texts := make([]string, len(names))
-	for i, name := range names {
-		texts[i] = string(name)
-	}
-	return File(strings.Join(texts, "\n"))
+	return File(output.Join(names, "\n", func(name File) string { return string(name) }))
 }
 
 // fileList reads a list, where the key of a file can have one.

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/codec"
+	"tiergate/internal/program"
 	"tiergate/upstream/login/lockout"
 )
 
@@ -53,10 +54,8 @@ func (c *Cluster) loginRefused(refused *lockout.Error) {
 func (c *Cluster) loginElsewhere(at time.Time) {
 	ctx, cancel := context.WithCancel(c.running)
 	defer cancel()
-	select {
-	case <-ctx.Done():
+	if program.Sleep(ctx, at.Sub(c.now())) != nil {
 		return
-	case <-time.After(at.Sub(c.now())):
 	}
 
 	each(c.nodes.Snapshot(), func(node codec.Node) struct{} {

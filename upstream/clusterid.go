@@ -16,6 +16,7 @@ import (
 
 	"tiergate/cache"
 	"tiergate/codec"
+	"tiergate/internal/program"
 	"tiergate/upstream/login/lockout"
 	"tiergate/upstream/lookup"
 )
@@ -174,10 +175,8 @@ func (c *Cluster) watchServers(ctx context.Context) {
 			c.checkServers(ctx)
 			listing.Wait()
 		}
-		select {
-		case <-ctx.Done():
+		if program.Sleep(ctx, minRefresh) != nil {
 			return
-		case <-time.After(minRefresh):
 		}
 	}
 }

@@ -10,10 +10,11 @@ import (
 	"net"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"tiergate/codec"
+	"tiergate/internal/output"
+	"tiergate/internal/program"
 )
 
 const (
@@ -250,9 +251,7 @@ func (c *Cluster) awaitMove(ctx context.Context, node codec.Node) {
 		if now, known := c.nodes.Get(node.NodeID); known && now.Address() != node.Address() {
 			return
 		}
-		select {
-		case <-time.After(recheckEvery):
-		case <-ctx.Done():
+		if program.Sleep(ctx, recheckEvery) != nil {
 			return
 		}
 	}
@@ -286,14 +285,8 @@ func without(n int) string {
 func (c *Cluster) unknownNode(nodeID int32, refreshed error) error {
 	seen := "no broker was seen yet"
 	if nodes := c.nodes.Snapshot(); len(nodes) > 0 {
-		var ids []string
-		for _, n := range nodes[:min(len(nodes), maxListed)] {
-			ids = append(ids, strconv.Itoa(int(n.NodeID)))
-		}
-		seen = "brokers seen are " + strings.Join(ids, ", ")
-		if more := len(nodes) - maxListed; more > 0 {
-			seen += fmt.Sprintf(" and %d more", more)
-		}
+		ids := output.Texts(nodes, func(n codec.Node) string { return strconv.Itoa(int(n.NodeID)) })
+		seen = "brokers seen are " + output.First(ids, maxListed, ", ")
 	}
 	if refreshed != nil {
 		return fmt.Errorf("node %d is not known: %s: %w", nodeID, seen, refreshed)

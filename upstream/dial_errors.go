@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 
+	"tiergate/internal/output"
 	"tiergate/internal/tcp"
 	"tiergate/upstream/dialed"
 )
@@ -109,13 +110,7 @@ func listed(errs []error) error {
 
 type errorList struct{ errs []error }
 
-func (l *errorList) Error() string {
-	texts := make([]string, len(l.errs))
-	for i, err := range l.errs {
-		texts[i] = err.Error()
-	}
-	return strings.Join(texts, "; ")
-}
+func (l *errorList) Error() string { return output.Join(l.errs, "; ", error.Error) }
 
 func (l *errorList) Unwrap() []error { return l.errs }
 

@@ -9,6 +9,8 @@ import (
 	"net"
 	"os"
 	"time"
+
+	"tiergate/internal/program"
 )
 
 // persistPause is the time between two rounds of persist. Most rounds send nothing: see healthTable.guard.
@@ -23,10 +25,8 @@ func persist(ctx context.Context, dial func() (net.Conn, error)) (net.Conn, erro
 	_, bounded := ctx.Deadline()
 	conn, err := dial()
 	for bounded && timedOut(err) {
-		select {
-		case <-ctx.Done():
+		if program.Sleep(ctx, persistPause) != nil {
 			return nil, err
-		case <-time.After(persistPause):
 		}
 		conn, err = dial()
 	}

@@ -10,7 +10,6 @@ import (
 	"log/slog"
 	"net"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -18,6 +17,7 @@ import (
 
 	"tiergate/cache"
 	"tiergate/codec"
+	"tiergate/internal/output"
 	"tiergate/upstream/login"
 	"tiergate/upstream/login/lockout"
 	"tiergate/upstream/lookup"
@@ -228,14 +228,8 @@ const maxDescribed = 30
 
 // describe is a node map in a log line: 0=kafka-0:9092 1=kafka-1:9092.
 func describe(nodes []codec.Node) string {
-	var texts []string
-	for _, n := range nodes[:min(len(nodes), maxDescribed)] {
-		texts = append(texts, strconv.Itoa(int(n.NodeID))+"="+n.Address())
-	}
-	if more := len(nodes) - maxDescribed; more > 0 {
-		texts = append(texts, fmt.Sprintf("and %d more", more))
-	}
-	return strings.Join(texts, " ")
+	texts := output.Texts(nodes, func(n codec.Node) string { return strconv.Itoa(int(n.NodeID)) + "=" + n.Address() })
+	return output.First(texts, maxDescribed, " ")
 }
 
 // describeConfigs requests the configs of resources of one kind. The result is keyed by resource name, and lacks

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"tiergate/internal/program"
 	"tiergate/internal/tcp"
 	"tiergate/upstream/dialed"
 )
@@ -74,10 +75,8 @@ func (b bootstrapConn) AwaitFrozen(ctx context.Context) dialed.Func {
 	defer h.waiting.Add(-1)
 
 	for pause := recheckEvery; ; pause = min(2*pause, time.Second) {
-		select {
-		case <-ctx.Done():
+		if program.Sleep(ctx, pause) != nil {
 			return nil
-		case <-time.After(pause):
 		}
 		c := b.routes.cluster.Load()
 		if c.health.serving(b.route) {

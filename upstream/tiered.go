@@ -15,6 +15,7 @@ import (
 
 	"tiergate/cache/tiered"
 	"tiergate/codec"
+	"tiergate/internal/program"
 )
 
 const (
@@ -148,12 +149,7 @@ func (r *tieredReader) run(ctx context.Context) {
 			retry = minRefresh
 		}
 		r.cluster.opts.Logger.Debug("reader of tiered offsets ended", "error", err, "after", r.cluster.now().Sub(began))
-		timer := time.NewTimer(jitter(retry))
-		select {
-		case <-ctx.Done():
-			timer.Stop()
-		case <-timer.C:
-		}
+		_ = program.Sleep(ctx, jitter(retry)) // The loop ends with ctx.
 		retry = min(2*retry, maxReread)
 	}
 }

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/term"
+
 	"tiergate/loadtest/load"
 )
 
@@ -35,8 +37,7 @@ const longestSilence = 8 * time.Second
 func newProgress(out io.Writer) *progress {
 	p := &progress{out: out, began: time.Now()}
 	if f, ok := out.(*os.File); ok {
-		info, err := f.Stat()
-		p.terminal = err == nil && info.Mode()&os.ModeCharDevice != 0
+		p.terminal = term.IsTerminal(int(f.Fd()))
 	}
 
 	p.mu.Lock()

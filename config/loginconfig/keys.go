@@ -8,7 +8,6 @@ import (
 	"crypto/tls"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +16,7 @@ import (
 	"tiergate/internal/input/ciphersuite"
 	"tiergate/internal/input/strictyaml"
 	"tiergate/internal/input/textfile"
+	"tiergate/internal/output"
 	"tiergate/upstream/login"
 )
 
@@ -38,21 +38,12 @@ func (b *block) set(key, value string) {
 
 // file adds a key with an absolute path, because a relative path would be resolved from the directory of the
 // configuration file.
-func (b *block) file(key, name string) {
-	if abs, err := filepath.Abs(textfile.Resolve("", name)); name != "" && err == nil {
-		name = abs
-	}
-	b.set(key, name)
-}
+func (b *block) file(key, name string) { b.set(key, textfile.Absolute(name)) }
 
 // list adds a key unless it has no values.
 func (b *block) list(key string, values []string) {
-	var quoted []string
-	for _, value := range values {
-		quoted = append(quoted, strictyaml.Quote(value))
-	}
-	if len(quoted) > 0 {
-		b.text += fmt.Sprintf("    %s: [%s]\n", key, strings.Join(quoted, ", "))
+	if len(values) > 0 {
+		b.text += fmt.Sprintf("    %s: %s\n", key, List(values))
 	}
 }
 
@@ -210,3 +201,6 @@ func saslBlock(s *login.SASL, f login.Flags, endpoint func(url string) string) (
 	b.text = "  sasl:\n" + b.text
 	return b
 }
+
+// List returns a YAML list of strings in which no variable is expanded.
+func List(texts []string) string { return "[" + output.Join(texts, ", ", strictyaml.Quote) + "]" }

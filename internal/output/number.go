@@ -5,18 +5,17 @@ package output
 
 import (
 	"fmt"
-	"strconv"
 	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 )
 
 // Grouped returns a number with commas: 1,234,567.
-func Grouped[T int | int64](n T) string {
-	text := strconv.FormatInt(int64(n), 10)
-	for i := len(text) - 3; i > 0 && text[i-1] != '-'; i -= 3 {
-		text = text[:i] + "," + text[i:]
-	}
-	return text
-}
+func Grouped[T int | int64](n T) string { return humanize.Comma(int64(n)) }
+
+// Count returns "1 record" or "1,234 records".
+func Count(n int, noun string) string { return english.Plural(n, noun, "") }
 
 // Bytes returns a number of bytes with a binary unit: 1.5 MiB.
 func Bytes[T ~int | ~int64 | ~uint64 | ~float64](bytes T) string {

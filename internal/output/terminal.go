@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"unicode/utf8"
 
-	"golang.org/x/sys/unix"
+	"golang.org/x/term"
 
 	"tiergate/internal/program"
 )
@@ -35,8 +35,8 @@ func SizeOf(w io.Writer) Size {
 	}
 	var size Size
 	_ = raw.Control(func(fd uintptr) {
-		if window, err := unix.IoctlGetWinsize(int(fd), unix.TIOCGWINSZ); err == nil {
-			size = Size{cmp.Or(int(window.Col), 80), cmp.Or(int(window.Row), 24)} // a serial line has no size
+		if columns, rows, err := term.GetSize(int(fd)); err == nil {
+			size = Size{cmp.Or(columns, 80), cmp.Or(rows, 24)} // a serial line has no size
 		}
 	})
 	return size
@@ -77,6 +77,10 @@ type Table struct {
 	Lines [][]string
 	// Numbers is the first column that is aligned to the right. If it is 0, no column is.
 	Numbers int
+	// Left are the columns after Numbers that are aligned to the left.
+	Left []int
+	// Hidden are the columns that are never shown.
+	Hidden []int
 	// Spare are the columns that a narrow terminal does without, the least important first.
 	Spare []int
 	// Name is the column whose cells are shortened if the table is still too wide without the Spare columns.
@@ -88,7 +92,7 @@ const minName = 12
 
 // Fit returns the table, as far as it fits the width, and the columns that are left out.
 func (s Size) Fit(t Table) (text string, omitted []int) {
-	text = t.format(nil, math.MaxInt)
+	text = t.String()
 	for i := 0; i < len(t.Spare) && !s.Fits(text); i++ {
 		omitted = t.Spare[:i+1]
 		text = t.format(omitted, math.MaxInt)
@@ -98,6 +102,9 @@ func (s Size) Fit(t Table) (text string, omitted []int) {
 	}
 	return text, omitted
 }
+
+// String returns the table at its full width.
+func (t Table) String() string { return t.format(nil, math.MaxInt) }
 
 func (t Table) format(omitted []int, name int) string {
 	cell := func(line []string, i int) string {
@@ -117,10 +124,10 @@ func (t Table) format(omitted []int, name int) string {
 	for _, line := range t.Lines {
 		var cells []string
 		for i, width := range widths {
-			if t.Numbers == 0 || i < t.Numbers {
+			if t.Numbers == 0 || i < t.Numbers || slices.Contains(t.Left, i) {
 				width = -width
 			}
-			if !slices.Contains(omitted, i) {
+			if !slices.Contains(omitted, i) && !slices.Contains(t.Hidden, i) {
 				cells = append(cells, fmt.Sprintf("%*s", width, cell(line, i)))
 			}
 		}

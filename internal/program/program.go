@@ -15,6 +15,7 @@ import (
 	"syscall"
 
 	"github.com/alecthomas/kong"
+	"github.com/dustin/go-humanize/english"
 
 	"tiergate/internal/input/strictyaml"
 )
@@ -155,10 +156,7 @@ func (p Program) exitCode(err error, stderr io.Writer) int {
 	}
 }
 
-// Count returns "1 fault" or "3 faults".
+// Count returns "1 fault" or "3 faults". Unlike output.Count, it puts no commas into the number.
 func Count(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
+	return fmt.Sprintf("%d %s", n, english.PluralWord(n, noun, ""))
 }

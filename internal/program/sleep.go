@@ -5,6 +5,7 @@ package program
 
 import (
 	"context"
+	"iter"
 	"time"
 )
 
@@ -15,5 +16,23 @@ func Sleep(ctx context.Context, d time.Duration) error {
 		return ctx.Err()
 	case <-time.After(d):
 		return nil
+	}
+}
+
+// Ticks yields after each interval until ctx ends. Like a time.Ticker, it drops the ticks that a slow loop misses.
+func Ticks(ctx context.Context, interval time.Duration) iter.Seq[time.Time] {
+	return func(yield func(time.Time) bool) {
+		ticker := time.NewTicker(interval)
+		defer ticker.Stop()
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case now := <-ticker.C:
+				if !yield(now) {
+					return
+				}
+			}
+		}
 	}
 }

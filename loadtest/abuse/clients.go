@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/program"
 )
 
 // between is how long a well-behaved client waits after an exchange.
@@ -195,14 +196,7 @@ func (w way) use(ctx context.Context, n int, within time.Duration) *tally {
 	return t
 }
 
-// wait sleeps for d. It returns false if ctx ends first.
+// wait sleeps for d. It returns false if ctx has ended.
 func wait(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return ctx.Err() == nil
-	case <-ctx.Done():
-		return false
-	}
+	return program.Sleep(ctx, d) == nil && ctx.Err() == nil
 }

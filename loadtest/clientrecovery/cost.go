@@ -6,11 +6,11 @@ package clientrecovery
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
+	"tiergate/internal/output"
 	"tiergate/loadtest/report"
 	"tiergate/loadtest/rig/gate"
 )
@@ -69,11 +69,7 @@ func (c *cost) endedText() string {
 	if len(c.ended) == 0 {
 		return "0"
 	}
-	var parts []string
-	for _, reason := range slices.Sorted(maps.Keys(c.ended)) {
-		parts = append(parts, fmt.Sprintf("%d %s", c.ended[reason], reason))
-	}
-	return strings.Join(parts, ", ")
+	return output.Tally(c.ended)
 }
 
 // hasConnectionBaseline reports whether all direct clients worked. One that is stuck may connect again and again.

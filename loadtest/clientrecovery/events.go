@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"tiergate/internal/program"
 	"tiergate/loadtest/rig/cluster"
 	"tiergate/loadtest/rig/kafka"
 )
@@ -158,7 +159,7 @@ func swap(ctx context.Context, s *scene) error {
 	}
 	// No client notices a wrong broker behind a stale name. The direct ones cache no names here, but Go does.
 	if s.event.names {
-		if err := sleep(ctx, hostsCache); err != nil {
+		if err := program.Sleep(ctx, hostsCache); err != nil {
 			return err
 		}
 	}
@@ -300,7 +301,7 @@ func pause(ctx context.Context, s *scene) error {
 		return err
 	}
 	// Nothing shows that a consumer has sent its next Fetch. It does so right after a response.
-	if err := sleep(ctx, time.Second); err != nil {
+	if err := program.Sleep(ctx, time.Second); err != nil {
 		return err
 	}
 	s.paused.Lock()
@@ -312,7 +313,7 @@ func pause(ctx context.Context, s *scene) error {
 	if err := s.awaitAll(ctx, []*client{s.feeder}, count+1, kafka.WaitTimeout); err != nil {
 		return err
 	}
-	return sleep(ctx, consumerPause)
+	return program.Sleep(ctx, consumerPause)
 }
 
 func (s *scene) signalClients(signal syscall.Signal) {

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"tiergate/internal/program"
 )
 
 const (
@@ -134,7 +136,7 @@ func (f *forwarder) forward(ctx context.Context, client net.Conn) {
 	}
 	context.AfterFunc(ctx, func() { _ = server.Close() })
 	f.entrance.connections.Add(1)
-	if sleep(ctx, f.enqueue()) != nil {
+	if program.Sleep(ctx, f.enqueue()) != nil {
 		return
 	}
 
@@ -148,7 +150,7 @@ func (f *forwarder) forward(ctx context.Context, client net.Conn) {
 		_ = server.(*net.TCPConn).CloseWrite()
 	})
 	relay(client, server, func(response []byte) {
-		_ = sleep(ctx, f.scene.delays.Load().response) // If ctx has ended, the write fails.
+		_ = program.Sleep(ctx, f.scene.delays.Load().response) // If ctx has ended, the write fails.
 		if stale.Load() {
 			other := 3 - f.broker.NodeID() // A broker is never wrong about itself.
 			copy(response, bytes.ReplaceAll(response, []byte(forwardedName(other)), []byte(formerName(other))))

@@ -58,7 +58,7 @@ func (s *scene) startJava(ctx context.Context, clients []*client) error {
 		}
 		tool.Args = append(tool.Args, c.role, topic, file)
 	}
-	return s.startProgram(ctx, program{
+	return s.startProgram(ctx, clientProgram{
 		name:     Java,
 		cmd:      s.cluster.Jars().Command(tool, s.dir),
 		clients:  clients,

@@ -54,7 +54,7 @@ func (s *scene) startKcat(ctx context.Context, c *client) error {
 	}
 	// With -E, kcat keeps running while all brokers are down. -m is how long it waits for the first metadata.
 	args := []string{"-E", "-m", strconv.Itoa(int(kafka.WaitTimeout.Seconds()))}
-	p := program{name: c.id, clients: []*client{c}}
+	p := clientProgram{name: c.id, clients: []*client{c}}
 	if c.role != Consumer {
 		args = append(args, "-P", "-t", s.produced, "-K", ":", "-vv")
 		properties = append(properties, producerProperties(c.role)...)

@@ -15,8 +15,8 @@ import (
 	"tiergate/loadtest/rig/kafka"
 )
 
-// program is a process that runs clients.
-type program struct {
+// clientProgram is a process that runs clients.
+type clientProgram struct {
 	// name is that of its log.
 	name    string
 	cmd     *exec.Cmd
@@ -28,7 +28,7 @@ type program struct {
 }
 
 // startProgram runs a program until the scene ends.
-func (s *scene) startProgram(ctx context.Context, p program) error {
+func (s *scene) startProgram(ctx context.Context, p clientProgram) error {
 	log, err := os.Create(filepath.Join(s.dir, p.name+".log"))
 	if err != nil {
 		return err
@@ -65,7 +65,7 @@ func (s *scene) startProgram(ctx context.Context, p program) error {
 }
 
 // execute starts the process of a program, and feeds it.
-func (s *scene) execute(ctx context.Context, p program, output io.Writer) (*kafka.Process, error) {
+func (s *scene) execute(ctx context.Context, p clientProgram, output io.Writer) (*kafka.Process, error) {
 	cmd := s.hosts.wrap(p.cmd)
 	cmd.Stdout = output
 	cmd.Stderr = output

@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"tiergate/internal/program"
 	"tiergate/loadtest/rig/kafka"
 )
 
@@ -267,7 +268,7 @@ func (s *scene) outcomes(ctx context.Context, count int) ([]Outcome, error) {
 		if last || !slices.ContainsFunc(verified, func(o Outcome) bool { return o.Role == AcksZero && o.Lost > 0 }) {
 			return append(verified, s.visitors...), nil
 		}
-		if err := sleep(ctx, interval); err != nil {
+		if err := program.Sleep(ctx, interval); err != nil {
 			return nil, err
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"tiergate/internal/program"
 )
 
 // interval is the time between two records of a partition.
@@ -25,7 +27,7 @@ func newSchedule() *schedule { return &schedule{added: make(chan struct{})} }
 
 // run makes records due until ctx ends.
 func (s *schedule) run(ctx context.Context) {
-	for sleep(ctx, interval) == nil {
+	for program.Sleep(ctx, interval) == nil {
 		s.mutex.Lock()
 		if !s.held {
 			s.addLocked(time.Now())
@@ -94,15 +96,5 @@ func (s *schedule) follow(ctx context.Context, send func(number int) error) {
 		case <-ctx.Done():
 			return
 		}
-	}
-}
-
-// sleep waits for a time, or returns the error of ctx if that ends first.
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/internal/program"
 	"tiergate/loadtest/rig/cluster"
 	"tiergate/loadtest/rig/kafka"
 )
@@ -73,7 +74,7 @@ func rotateNames(ctx context.Context, s *scene) error {
 				return err
 			}
 		}
-		if err := sleep(ctx, observation); err != nil {
+		if err := program.Sleep(ctx, observation); err != nil {
 			return err
 		}
 	}
@@ -89,13 +90,13 @@ func reloadHosts(ctx context.Context, s *scene) error {
 	if err != nil {
 		return err
 	}
-	return sleep(ctx, observation)
+	return program.Sleep(ctx, observation)
 }
 
 func staleMetadata(ctx context.Context, s *scene) error {
 	s.delays.Store(&delays{response: inFlight})
 	// Clients that have just started still request metadata, and a fresh response would hide the stale one.
-	if err := sleep(ctx, observation/4); err != nil {
+	if err := program.Sleep(ctx, observation/4); err != nil {
 		return err
 	}
 
@@ -114,7 +115,7 @@ func staleMetadata(ctx context.Context, s *scene) error {
 	if s.staleResponses.Load() < int64(len(s.routes)) {
 		return errors.New("the forwarders did not change a Metadata response on every route")
 	}
-	return sleep(ctx, observation)
+	return program.Sleep(ctx, observation)
 }
 
 func restartProxies(ctx context.Context, s *scene) error {

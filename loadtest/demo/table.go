@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/output"
 	"tiergate/loadtest/rig/tierlog"
 )
 
@@ -287,35 +288,11 @@ THROUGH TIERGATE is the first offset that is not in tiered storage yet;
 "none" there means that nothing waits for upload.
 CHECK: %d of %d responses (offset and leader epoch) equal those of a Kafka 4.2+
 broker for the same log.
-%s`, columns(lines), len(rows)-len(wrong), len(rows), strings.Join(wrong, ""))
+%s`, output.Table{Lines: lines, Numbers: 2, Left: []int{len(lines[0]) - 1}}, len(rows)-len(wrong), len(rows), strings.Join(wrong, ""))
 	if err == nil && len(wrong) > 0 {
 		err = ErrDiffers
 	}
 	return err
-}
-
-// columns sets out cells: partition, state and check to the left, all else, being
-// numbers mostly, to the right.
-func columns(lines [][]string) string {
-	widths := make([]int, len(lines[0]))
-	for _, line := range lines {
-		for i, cell := range line {
-			widths[i] = max(widths[i], len(cell))
-		}
-	}
-	var text strings.Builder
-	for _, line := range lines {
-		var out strings.Builder
-		for i, cell := range line {
-			width := widths[i]
-			if i < 2 || i == len(line)-1 {
-				width = -width
-			}
-			fmt.Fprintf(&out, "%*s  ", width, cell)
-		}
-		text.WriteString(strings.TrimRight(out.String(), " ") + "\n")
-	}
-	return text.String()
 }
 
 // next is the way from the demo to real use.

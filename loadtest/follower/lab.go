@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
+	"tiergate/internal/output"
 	"tiergate/loadtest/rig/cluster"
 	"tiergate/loadtest/rig/kafka"
 	"tiergate/loadtest/rig/replication"
@@ -288,9 +289,5 @@ func forAll(ctx context.Context, topics []*topic, do step) error {
 }
 
 func names(topics []*topic) []string {
-	var all []string
-	for _, t := range topics {
-		all = append(all, t.name)
-	}
-	return all
+	return output.Texts(topics, func(t *topic) string { return t.name })
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"tiergate/codec"
+	"tiergate/internal/program"
 )
 
 const (
@@ -101,7 +102,7 @@ func (r *runner) fitTopic(ctx context.Context, c *cluster, t *Topic) error {
 	c.deleteDelay = max(c.deleteDelay, l.deleteDelay())
 	if t.Replicas == clusterDefault && l.ReplicationFactor > 0 && c.spec.Kind == ClusterExisting {
 		c.defaultReplicas = int(l.ReplicationFactor)
-		r.remark("topics have %s, the default of cluster %s", several(int(l.ReplicationFactor), "replica"), c.spec.Name)
+		r.remark("topics have %s, the default of cluster %s", program.Count(int(l.ReplicationFactor), "replica"), c.spec.Name)
 	}
 
 	// Compaction rejects records without a key, and deletes records that the run must read back.

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/program"
 	"tiergate/loadtest/report"
 	"tiergate/loadtest/rig/gate"
 	"tiergate/loadtest/rig/machine"
@@ -55,7 +56,7 @@ func (w *Workload) exchange() raw.Exchange { return raw.NewExchange(w.key(), int
 // framesText describes the workload in one line.
 func (w *Workload) framesText() string {
 	x := w.exchange()
-	text := fmt.Sprintf("%s, %s requests of %s and responses of %s", several(w.Clients, "connection"), kmsg.NameForKey(x.Key), Size(x.Request), Size(x.Response))
+	text := fmt.Sprintf("%s, %s requests of %s and responses of %s", program.Count(w.Clients, "connection"), kmsg.NameForKey(x.Key), Size(x.Request), Size(x.Response))
 	if w.TLS {
 		text += ", over TLS"
 	}

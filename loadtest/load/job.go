@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"tiergate/internal/program"
 	"tiergate/loadtest/report"
 )
 
@@ -393,7 +394,7 @@ func (j *consumeJob) close(context.Context) {
 // produceText describes the producers in one line.
 func (w *Workload) produceText() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s, records of %s, %d partitions, acks %s, batches of up to %s", several(w.Clients, "producer"), w.RecordSize, w.Partitions, w.Acks, w.Batch)
+	fmt.Fprintf(&b, "%s, records of %s, %d partitions, acks %s, batches of up to %s", program.Count(w.Clients, "producer"), w.RecordSize, w.Partitions, w.Acks, w.Batch)
 	if w.Linger > 0 {
 		fmt.Fprintf(&b, ", linger %s", w.Linger)
 	}
@@ -418,7 +419,7 @@ func (w *Workload) produceText() string {
 }
 
 func (w *Workload) consumeText() string {
-	text := fmt.Sprintf("%s of the same records", several(w.Consumers, "consumer"))
+	text := fmt.Sprintf("%s of the same records", program.Count(w.Consumers, "consumer"))
 	if w.ConsumeRate > 0 {
 		text += fmt.Sprintf(", slow: %.0f records/s each", w.ConsumeRate)
 	}
@@ -430,7 +431,7 @@ func (w *Workload) churnText() string {
 }
 
 func (w *Workload) readText(t Topic) string {
-	text := fmt.Sprintf("%s of topic %s from its start, over and over: %d records of %s in %d partitions", several(w.Clients, "reader"), t.Name, t.Records, t.RecordSize, t.Partitions)
+	text := fmt.Sprintf("%s of topic %s from its start, over and over: %d records of %s in %d partitions", program.Count(w.Clients, "reader"), t.Name, t.Records, t.RecordSize, t.Partitions)
 	if w.Kind == WorkloadCatchUp {
 		text += ", the part that only remote storage has"
 	}
@@ -438,12 +439,4 @@ func (w *Workload) readText(t Topic) string {
 		text += fmt.Sprintf(", slow: %.0f records/s each", w.ConsumeRate)
 	}
 	return text
-}
-
-// several returns "1 topic" or "2 topics".
-func several(n int, thing string) string {
-	if n == 1 {
-		return "1 " + thing
-	}
-	return fmt.Sprintf("%d %ss", n, thing)
 }

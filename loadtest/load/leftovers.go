@@ -12,6 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"tiergate/internal/output"
 )
 
 // lookForLeftovers names the topics that the turns of other runs have on an existing cluster. It returns those of the
@@ -69,13 +71,10 @@ func (c *cluster) alreadyExist(topics []string, prefix string) error {
 // deleteCommand returns the command that deletes exactly these topics. Kafka's tool takes a regular expression, in
 // which a dot would match other topics too.
 func (c *cluster) deleteCommand(topics []string) string {
-	patterns := make([]string, len(topics))
-	for i, name := range topics {
-		patterns[i] = regexp.QuoteMeta(name)
-	}
+	pattern := output.Join(topics, "|", regexp.QuoteMeta)
 	login := ""
 	if c.tls != nil || c.sasl != nil {
 		login = " --command-config client.properties"
 	}
-	return fmt.Sprintf("kafka-topics.sh --bootstrap-server %s%s --delete --topic '%s'", c.bootstrap[0], login, strings.Join(patterns, "|"))
+	return fmt.Sprintf("kafka-topics.sh --bootstrap-server %s%s --delete --topic '%s'", c.bootstrap[0], login, pattern)
 }

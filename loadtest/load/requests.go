@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"tiergate/codec"
+	"tiergate/internal/program"
 	"tiergate/loadtest/report"
 	"tiergate/loadtest/rig/kafka"
 )
@@ -44,7 +45,7 @@ func (j *requestsJob) prepare(ctx context.Context) error {
 	if key == codec.KeyFetch {
 		operation = report.OperationFrames
 	}
-	text := fmt.Sprintf("%s, the same %s request for topic %s again and again", several(j.spec.Clients, "connection"), kmsg.NameForKey(key), j.spec.Topic)
+	text := fmt.Sprintf("%s, the same %s request for topic %s again and again", program.Count(j.spec.Clients, "connection"), kmsg.NameForKey(key), j.spec.Topic)
 	j.got = j.measure("", text, operation, "from sending a request until its response", closedLoop)
 	leaders, topicID, err := j.leaders(ctx)
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"tiergate/internal/program"
 	"tiergate/loadtest/report"
 	"tiergate/loadtest/rig/fault"
 )
@@ -167,7 +168,7 @@ func (u *turn) repeat(ctx context.Context, spec *FaultAt, start time.Time) tally
 	case t.problem != "":
 	case t.played < planned:
 		t.cutOff = ctx.Err() != nil
-		t.problem = fmt.Sprintf("%s was played %d of %s, because %s", which, t.played, several(planned, "time"), why)
+		t.problem = fmt.Sprintf("%s was played %d of %s, because %s", which, t.played, program.Count(planned, "time"), why)
 	case !t.effective && planned > 0:
 		t.problem = which + " had no effect, because no connection was open"
 	}

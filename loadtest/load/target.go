@@ -14,12 +14,14 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/config/loginconfig"
+	"tiergate/internal/output"
 	"tiergate/loadtest/rig/fault"
 	"tiergate/loadtest/rig/gate"
 	"tiergate/loadtest/rig/kafka"
@@ -96,10 +98,7 @@ func (t *target) reserve(n, index int) error {
 		return err
 	}
 	t.listener = &listenerFor{name: fmt.Sprintf("TARGET%d", index), ports: ports[:n]}
-	upstream := make([]string, n)
-	for i := range n {
-		upstream[i] = kafka.Loopback(ports[i])
-	}
+	upstream := output.Texts(ports[:n], kafka.Loopback)
 	if upstream, err = t.relay(SideBrokers, upstream); err != nil {
 		return err
 	}
@@ -372,7 +371,7 @@ func (t *target) openTiergate(ctx context.Context, binary string) error {
 		return err
 	}
 	upstream := fmt.Sprintf("upstream:\n  bootstrap_servers: [%s]\n%s%slisteners:\n  - name: clients\n",
-		quoted(t.brokers()), loginconfig.ConnectToKeys(t.cluster.spec.connectTo), t.cluster.spec.sharing.Apply(t.cluster.spec.login, as))
+		output.Join(t.brokers(), ", ", strconv.Quote), loginconfig.ConnectToKeys(t.cluster.spec.connectTo), t.cluster.spec.sharing.Apply(t.cluster.spec.login, as))
 	o := gate.Options{Binary: binary, Folder: t.folder, Control: true, Log: outputLog, Env: env}
 	if t.spec.Threads > 0 {
 		o.Env = append(o.Env, fmt.Sprintf("GOMAXPROCS=%d", t.spec.Threads))
@@ -469,10 +468,7 @@ func (t *target) reserveFront(ctx context.Context) (front, error) {
 	if f.ports, err = kafka.FreePorts(1 + len(nodes)); err != nil {
 		return front{}, err
 	}
-	var addresses []string
-	for _, p := range f.ports {
-		addresses = append(addresses, kafka.Loopback(p))
-	}
+	addresses := output.Texts(f.ports, kafka.Loopback)
 	if f.advertised, err = t.relay(SideClients, addresses); err != nil {
 		return front{}, err
 	}
@@ -488,12 +484,4 @@ func (f front) listener(ports []int) string {
 		fmt.Fprintf(&b, "      %d: {bind: %q, advertised: %q}\n", id, kafka.Loopback(ports[1+i]), f.advertised[1+i])
 	}
 	return b.String()
-}
-
-func quoted(list []string) string {
-	q := make([]string, len(list))
-	for i, s := range list {
-		q[i] = fmt.Sprintf("%q", s)
-	}
-	return strings.Join(q, ", ")
 }

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"tiergate/codec"
+	"tiergate/internal/program"
 	"tiergate/loadtest/report"
 	"tiergate/loadtest/rig/kafka"
 )
@@ -37,7 +38,7 @@ const (
 
 func (j *tieringJob) prepare(context.Context) error {
 	text := fmt.Sprintf("%s whose tiering is switched every %s, with deletion and creation under the same name, half of the changes directly",
-		several(j.spec.Clients, "topic"), j.spec.every())
+		program.Count(j.spec.Clients, "topic"), j.spec.every())
 	j.got = j.measure("", text, "responses", "from sending a request until its response", closedLoop)
 	for _, name := range j.topics() {
 		j.cluster.remaining[name] = nil // the changes create them

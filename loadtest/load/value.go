@@ -14,6 +14,7 @@ import (
 
 	"tiergate/internal/input/parse"
 	"tiergate/internal/input/strictyaml"
+	"tiergate/internal/output"
 )
 
 const (
@@ -94,10 +95,7 @@ func oneOf[T ~string](s string, known ...T) error {
 	if slices.Contains(known, T(s)) {
 		return nil
 	}
-	names := make([]string, len(known))
-	for i, k := range known {
-		names[i] = string(k)
-	}
+	names := output.Texts(known, func(k T) string { return string(k) })
 	if meant := strictyaml.Nearest(s, names); meant != "" {
 		return fmt.Errorf("unknown value %q: did you mean %q?", s, meant)
 	}

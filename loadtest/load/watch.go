@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"tiergate/internal/program"
 	"tiergate/loadtest/report"
 	"tiergate/loadtest/rig/gate"
 	"tiergate/loadtest/rig/machine"
@@ -155,14 +156,11 @@ func (w *watch) wait(ctx, running context.Context, d time.Duration) error {
 		} else {
 			next = min(next, d)
 		}
-		timer := time.NewTimer(time.Until(began.Add(next)))
 		select {
-		case <-timer.C:
+		case <-time.After(time.Until(began.Add(next))):
 		case <-ctx.Done():
-			timer.Stop()
 			return nil
 		case <-running.Done():
-			timer.Stop()
 			return errLoadEnded
 		}
 		w.second(d, next)
@@ -270,17 +268,10 @@ func newScraper(url string, start time.Time) *scraper {
 const scrapeEvery = 10 * time.Second
 
 func (s *scraper) run(ctx context.Context) {
-	ticker := time.NewTicker(scrapeEvery)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-			_ = s.scrape(ctx)
-		case <-ctx.Done():
-			_ = s.scrape(context.WithoutCancel(ctx))
-			return
-		}
+	for range program.Ticks(ctx, scrapeEvery) {
+		_ = s.scrape(ctx)
 	}
+	_ = s.scrape(context.WithoutCancel(ctx))
 }
 
 // scrape adds a point to the series of all of tiergate's own metrics, and of a few process metrics. It leaves out the

@@ -53,10 +53,7 @@ func (r *Run) boundsIn(rows [][]Checked) section {
 
 // opponents names the targets that bounds compare with.
 func opponents(all []Checked) string {
-	var names []string
-	for _, c := range all {
-		names = append(names, cmp.Or(c.Against, none))
-	}
+	names := output.Texts(all, func(c Checked) string { return cmp.Or(c.Against, none) })
 	slices.Sort(names)
 	return strings.Join(slices.Compact(names), ", ")
 }

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"tiergate/internal/output"
 )
 
 // falseAlarms is the highest probability with which two runs that differ only by chance show any regression. Each
@@ -367,9 +369,9 @@ func (c Comparison) headline() string {
 	case len(c.Failures) > 0:
 		return "FAILED: the verification of the second run failed."
 	case regressions > 0:
-		return count(regressions, "regression") + " that chance does not explain."
+		return output.Count(regressions, "regression") + " that chance does not explain."
 	}
-	return cmp.Or(c.reservation(), fmt.Sprintf("No regression in %s.", count(len(c.judged()), "figure")))
+	return cmp.Or(c.reservation(), fmt.Sprintf("No regression in %s.", output.Count(len(c.judged()), "figure")))
 }
 
 // reservation says in a sentence why the runs cannot rule out a regression. It is empty if they can.
@@ -378,7 +380,7 @@ func (c Comparison) reservation() string {
 	case len(c.Changes) == 0:
 		return "The runs have no figure in common."
 	case c.doubted() > 0:
-		return fmt.Sprintf("No regression is proven, but the runs cannot tell %d of %s.", c.doubted(), count(c.doubted()+len(c.judged()), "figure"))
+		return fmt.Sprintf("No regression is proven, but the runs cannot tell %d of %s.", c.doubted(), output.Count(c.doubted()+len(c.judged()), "figure"))
 	case c.incomplete:
 		return "No regression is proven, but a run is incomplete."
 	case len(c.judged()) == 0:
@@ -410,12 +412,12 @@ func (c Comparison) open() []string {
 	if len(blind) > 0 {
 		rounds := roundsFor(0, limit)
 		found = append(found, fmt.Sprintf("for %d of %s, even a large change could be chance: each run needs at least %d rounds (run --rounds %d)",
-			len(blind), count(len(judged), "figure"), rounds, rounds))
+			len(blind), output.Count(len(judged), "figure"), rounds, rounds))
 	}
 	if len(suspects) > 0 {
 		clearest := slices.MinFunc(suspects, func(a, b Change) int { return a.needed - b.needed })
 		found = append(found, fmt.Sprintf("for %d of %s, the median is worse, which may be chance: the clearest case (%s, %s, %s) needs %s in each run",
-			len(suspects), count(len(judged), "figure"), clearest.Target, clearest.Workload, clearest.Figure.Words(), clearest.neededWords()))
+			len(suspects), output.Count(len(judged), "figure"), clearest.Target, clearest.Workload, clearest.Figure.Words(), clearest.neededWords()))
 	}
 	return found
 }

@@ -8,6 +8,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/dustin/go-humanize/english"
+
+	"tiergate/internal/output"
 )
 
 // intervalRounds is the number of rounds that medianInterval needs.
@@ -87,11 +91,11 @@ func (c cost) sentence() string {
 
 	open := doubted(latencyDoubt, throughputDoubt)
 	if open == "" {
-		return fmt.Sprintf("%s, %s %s, and this run can tell that from chance.", opening, c.proxy.Name, enumerate(figures))
+		return fmt.Sprintf("%s, %s %s, and this run can tell that from chance.", opening, c.proxy.Name, english.WordSeries(figures, "and"))
 	}
 	text := fmt.Sprintf("This run cannot tell what %s costs in %s.", c.proxy.Name, open)
 	if len(figures) > 0 {
-		text += fmt.Sprintf(" %s, %s %s.", opening, c.proxy.Name, enumerate(figures))
+		text += fmt.Sprintf(" %s, %s %s.", opening, c.proxy.Name, english.WordSeries(figures, "and"))
 	}
 	return text
 }
@@ -154,7 +158,7 @@ func (c cost) doubt(w *Workload, s Spread, even float64) string {
 	case slices.Contains(c.run.saturated(), w.Phase):
 		return "its own machine was the limit"
 	case s.Interval == nil:
-		return fmt.Sprintf("it has %s, and needs %d", count(s.Rounds, "round"), intervalRounds)
+		return fmt.Sprintf("it has %s, and needs %d", output.Count(s.Rounds, "round"), intervalRounds)
 	case s.Interval.Low <= even && even <= s.Interval.High:
 		return "the difference may be chance"
 	}

@@ -9,6 +9,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+
+	"github.com/google/renameio/v2"
 )
 
 // WriteJSON writes a run. Format is set to the current one.
@@ -53,26 +55,14 @@ func ReadFile(name string) (*Run, error) {
 
 // WriteFile writes a file with write. It replaces an existing file when the new one is complete,
 // so that an interruption leaves the old one.
-func WriteFile(name string, write func(io.Writer) error) (err error) {
-	f, err := os.CreateTemp(filepath.Dir(name), "."+filepath.Base(name)+".*")
+func WriteFile(name string, write func(io.Writer) error) error {
+	f, err := renameio.NewPendingFile(name, renameio.WithTempDir(filepath.Dir(name)), renameio.WithStaticPermissions(0o644))
 	if err != nil {
 		return err
 	}
-	defer func() {
-		if err != nil {
-			_ = os.Remove(f.Name())
-		}
-	}()
-	if err = write(f); err != nil {
-		_ = f.Close()
+	defer func() { _ = f.Cleanup() }()
+	if err := write(f); err != nil {
 		return err
 	}
-	if err = f.Chmod(0o644); err != nil {
-		_ = f.Close()
-		return err
-	}
-	if err = f.Close(); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), name)
+	return f.CloseAtomicallyReplace()
 }

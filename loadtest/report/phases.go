@@ -11,11 +11,14 @@ import (
 )
 
 // workloadNames returns the names of all workloads, in the order of the targets.
-func (r *Run) workloadNames() []string {
+func (r *Run) workloadNames() []string { return r.workloadsWhere(func(Workload) bool { return true }) }
+
+// workloadsWhere returns the names of the workloads for which a condition holds in some target, each once.
+func (r *Run) workloadsWhere(holds func(Workload) bool) []string {
 	var names []string
 	for _, t := range r.Targets {
 		for _, w := range t.Workloads {
-			if !slices.Contains(names, w.Name) {
+			if holds(w) && !slices.Contains(names, w.Name) {
 				names = append(names, w.Name)
 			}
 		}

@@ -43,7 +43,7 @@ func (r *Run) extent() string {
 	if len(r.Targets) == 0 {
 		return text
 	}
-	return fmt.Sprintf("%s: %s of %s", text, r.roundsWords(), count(len(r.Targets), "target"))
+	return fmt.Sprintf("%s: %s of %s", text, r.roundsWords(), output.Count(len(r.Targets), "target"))
 }
 
 // roundsWords gives the planned rounds, as a range if the phases differ.
@@ -55,14 +55,7 @@ func (r *Run) roundsWords() string {
 	if fewest < r.Rounds {
 		return fmt.Sprintf("%d to %d rounds", fewest, r.Rounds)
 	}
-	return count(r.Rounds, "round")
-}
-
-func count(n int, what string) string {
-	if n == 1 {
-		return "1 " + what
-	}
-	return output.Grouped(n) + " " + what + "s"
+	return output.Count(r.Rounds, "round")
 }
 
 // usedEnvironment returns the environment without the other proxies that are installed but did not run.
@@ -87,7 +80,7 @@ func (r *Run) usedEnvironment() Environment {
 
 // words describes the machine in one line.
 func (e Environment) words() string {
-	parts := []string{cmp.Or(e.CPU, "unknown CPU"), count(e.Cores, "core")}
+	parts := []string{cmp.Or(e.CPU, "unknown CPU"), output.Count(e.Cores, "core")}
 	if e.Memory > 0 {
 		parts = append(parts, decimal(float64(e.Memory)/(1<<30))+" GiB of memory")
 	}

@@ -62,10 +62,7 @@ func (r *Run) summary() section {
 
 // notes returns Run.Notes as sentences, and says how well the records of each workload compressed.
 func (r *Run) notes() []string {
-	var notes []string
-	for _, note := range r.Notes {
-		notes = append(notes, "Note: "+note+".")
-	}
+	notes := output.Texts(r.Notes, func(note string) string { return "Note: " + note + "." })
 	if r.Simulated {
 		return notes
 	}
@@ -92,7 +89,7 @@ func atMost[T any](all []T, n int, what string) (first []T, more string) {
 func (r *Run) outcome() string {
 	text := r.Result.Outcome.Words()
 	if open := r.countBounds(CannotTell); open > 0 && r.Result.Outcome == Passed {
-		text += fmt.Sprintf(" For %d of %s, the median is within the limit, but that may be chance.", open, count(len(r.Bounds), "bound"))
+		text += fmt.Sprintf(" For %d of %s, the median is within the limit, but that may be chance.", open, output.Count(len(r.Bounds), "bound"))
 	}
 	return text
 }

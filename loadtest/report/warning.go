@@ -5,9 +5,10 @@ package report
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"time"
+
+	"github.com/dustin/go-humanize/english"
 )
 
 // warning says why the figures must not be quoted, or is empty.
@@ -35,26 +36,21 @@ func (r *Run) warning() string {
 
 // throttled returns the names of the workloads that a broker has throttled.
 func (r *Run) throttled() []string {
-	var names []string
-	for _, t := range r.Targets {
-		for _, w := range t.Workloads {
-			if w.Counts().Throttled > 0 && !slices.Contains(names, w.Name) {
-				names = append(names, w.Name)
-			}
-		}
-	}
-	return names
+	return r.workloadsWhere(func(w Workload) bool { return w.Counts().Throttled > 0 })
 }
 
 // shortestTurn is the measured time below which a turn mostly shows how its clients start and stop.
 const shortestTurn = 250 * time.Millisecond
 
 // brief returns the phases in which the median turn of some target was shorter than shortestTurn.
-func (r *Run) brief() []string {
+func (r *Run) brief() []string { return r.phasesWhere((*Target).brief) }
+
+// phasesWhere returns the phases in which a condition holds for some target.
+func (r *Run) phasesWhere(holds func(t *Target, phase string) bool) []string {
 	var phases []string
 	for _, names := range r.phases() {
 		phase := r.any(names[0]).Phase
-		if find(r.Targets, func(t *Target) bool { return t.brief(phase) }) != nil {
+		if find(r.Targets, func(t *Target) bool { return holds(t, phase) }) != nil {
 			phases = append(phases, phase)
 		}
 	}
@@ -71,14 +67,7 @@ const saturation = 0.85
 
 // saturated returns the phases in which the machine was the limit in the median turn of some target.
 func (r *Run) saturated() []string {
-	var phases []string
-	for _, names := range r.phases() {
-		phase := r.any(names[0]).Phase
-		if find(r.Targets, func(t *Target) bool { return t.machineBusy(phase) >= saturation }) != nil {
-			phases = append(phases, phase)
-		}
-	}
-	return phases
+	return r.phasesWhere(func(t *Target, phase string) bool { return t.machineBusy(phase) >= saturation })
 }
 
 // saturatedWords names the phases of saturated, or counts them if they are many.
@@ -88,7 +77,7 @@ func (r *Run) saturatedWords() string {
 	case len(phases) == 1:
 		return "phase " + phases[0]
 	case len(phases) <= mostNames:
-		return "the phases " + enumerate(phases)
+		return "the phases " + english.WordSeries(phases, "and")
 	}
 	return fmt.Sprintf("%d of %d phases", len(phases), len(r.phases()))
 }

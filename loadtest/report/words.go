@@ -64,22 +64,13 @@ func ratioText(v float64) string {
 // percent shows a share.
 func percent(v float64) string { return strconv.FormatFloat(100*v, 'f', 0, 64) + " %" }
 
-// enumerate returns "a", "a and b", or "a, b and c".
-func enumerate(items []string) string {
-	last := len(items) - 1
-	if last < 1 {
-		return strings.Join(items, "")
-	}
-	return strings.Join(items[:last], ", ") + " and " + items[last]
-}
-
 // explained is estimate in words, for a place without a legend.
 func (s Spread) explained(show func(float64) string) string {
 	switch {
 	case s.Interval != nil:
 		return span(s.Interval.Low, s.Interval.High, show) + " with 95 % confidence"
 	case s.Rounds > 1:
-		return span(s.Min, s.Max, show) + " in " + count(s.Rounds, "round")
+		return span(s.Min, s.Max, show) + " in " + output.Count(s.Rounds, "round")
 	}
 	return show(s.Median) + " in 1 round"
 }

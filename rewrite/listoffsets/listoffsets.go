@@ -61,12 +61,3 @@ func arrayLen(c *codec.Cursor, minSize int) int {
 	}
 	return max(n, 0)
 }
-
-// topicName reads a name that must not be null.
-func topicName(c *codec.Cursor) []byte {
-	name := c.String()
-	if name == nil {
-		c.Fail("null topic name")
-	}
-	return name
-}

@@ -84,7 +84,7 @@ const (
 )
 
 func (r *Request) parseTopic(c *codec.Cursor) {
-	name := topicName(c)
+	name := c.TopicName()
 	beforeTimestamp, missing := indexLen+epochLen, 0
 	if r.version < firstLeaderEpoch {
 		beforeTimestamp, missing = indexLen, epochLen

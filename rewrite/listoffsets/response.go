@@ -48,7 +48,7 @@ func ConvertResponse(frame []byte, version int16) ([]byte, error) {
 
 // appendTopic reads a flexible topic, and appends it at a classic version.
 func appendTopic(out []byte, c *codec.Cursor, version int16) []byte {
-	name := topicName(c)
+	name := c.TopicName()
 	if len(name) > math.MaxInt16 {
 		c.Fail("topic name of %d bytes", len(name))
 	}

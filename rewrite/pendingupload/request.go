@@ -163,12 +163,3 @@ func (r *Request) WantsTiered() bool { return len(r.tiered) > 0 }
 func (r *Request) size() int64 {
 	return int64(cap(r.frame)) + int64(cap(r.tiered))*tieredSize + int64(cap(r.spans))*spanSize
 }
-
-// topicName reads a topic's name, which is never null.
-func topicName(c *codec.Cursor) []byte {
-	name := c.String()
-	if name == nil {
-		c.Fail("null topic name")
-	}
-	return name
-}

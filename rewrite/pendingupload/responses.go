@@ -93,7 +93,7 @@ func parseResponse(frame []byte, l layout, topic func(name []byte), partition fu
 // followTopics follows the n topics of a request or response. It stops at the first fault.
 func followTopics(c *codec.Cursor, n int, l layout, topic func(name []byte), partition func(off int)) {
 	for ; n > 0 && c.Err() == nil; n-- {
-		name := topicName(c)
+		name := c.TopicName()
 		if c.Err() != nil {
 			return
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/output"
 	"tiergate/upstream/lookup"
 )
 
@@ -48,10 +49,7 @@ func (s *survey) findHidden(ctx context.Context, patterns, seen []string) (hidde
 	if len(patterns) == 0 {
 		return hidden, nil
 	}
-	var madeUp []string
-	for _, pattern := range patterns {
-		madeUp = append(madeUp, strings.NewReplacer("*", "tiergate-probe", "?", "x").Replace(pattern))
-	}
+	madeUp := output.Texts(patterns, strings.NewReplacer("*", "tiergate-probe", "?", "x").Replace)
 	limited, err := s.denied(ctx, madeUp)
 	if err != nil {
 		return hidden, err

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/internal/output"
 	"tiergate/internal/program"
 	"tiergate/upstream/lookup"
 )
@@ -247,9 +248,5 @@ func compare(a, b *Partition) int { return a.id().Compare(b.id()) }
 
 // topicsOf returns the topics of sorted partitions.
 func topicsOf(partitions []*Partition) []string {
-	var topics []string
-	for _, p := range partitions {
-		topics = append(topics, p.Topic)
-	}
-	return slices.Compact(topics)
+	return slices.Compact(output.Texts(partitions, func(p *Partition) string { return p.Topic }))
 }

@@ -120,9 +120,5 @@ func SortedNodes(nodes []int32) []int32 { return slices.Compact(slices.Sorted(sl
 
 // NodeList returns "2, 3", in the order given.
 func NodeList(nodes []int32) string {
-	ids := make([]string, len(nodes))
-	for i, node := range nodes {
-		ids[i] = fmt.Sprint(node)
-	}
-	return strings.Join(ids, ", ")
+	return output.Join(nodes, ", ", func(node int32) string { return fmt.Sprint(node) })
 }

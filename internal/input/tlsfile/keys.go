@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"tiergate/internal/output"
 )
 
 // Alias is the name of one key of a store, or empty for all, and the setting that users give it in.
@@ -78,9 +80,5 @@ func sameNames(a, b *x509.Certificate) bool {
 }
 
 func describe(list []namedKey) string {
-	texts := make([]string, len(list))
-	for i, key := range list {
-		texts[i] = fmt.Sprintf("%q (%s)", key.alias, key.pair.Leaf.Subject)
-	}
-	return strings.Join(texts, ", ")
+	return output.Join(list, ", ", func(key namedKey) string { return fmt.Sprintf("%q (%s)", key.alias, key.pair.Leaf.Subject) })
 }

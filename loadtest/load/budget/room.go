@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/internal/output"
+	"tiergate/internal/program"
 	"tiergate/upstream/lookup"
 )
 
@@ -150,14 +151,7 @@ func isStopped(ctx context.Context, nodeID int32, all []*watched) bool {
 // watchBroker goes on after a failed request, because the broker may be restarting, and the limit holds anyway. It does not
 // dial a stopped broker, since a proxy in between would take each attempt for a client that cannot reach its broker.
 func (b *Budget) watchBroker(ctx context.Context, before *watched, all []*watched, say func(format string, args ...any)) {
-	ticker := time.NewTicker(watchEvery)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
+	for range program.Ticks(ctx, watchEvery) {
 		failing := before.failing.Load()
 		if failing && isStopped(ctx, before.nodeID, all) {
 			continue

@@ -17,9 +17,9 @@ import (
 	"fmt"
 	"math/big"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"time"
+
+	"github.com/google/renameio/v2"
 )
 
 // Authority issues certificates. It may be used by any goroutine.
@@ -154,21 +154,4 @@ func (p Pair) TLS() tls.Certificate {
 func (p Pair) Keystore() []byte { return append(append([]byte(nil), p.KeyPEM...), p.CertPEM...) }
 
 // Write replaces a file as a whole: readers see the old bytes or the new ones.
-func Write(path string, text []byte) error {
-	next, err := os.CreateTemp(filepath.Dir(path), ".next-*")
-	if err != nil {
-		return err
-	}
-	_, err = next.Write(text)
-	closed := next.Close()
-	if err == nil {
-		err = closed
-	}
-	if err == nil {
-		err = os.Rename(next.Name(), path)
-	}
-	if err != nil {
-		_ = os.Remove(next.Name())
-	}
-	return err
-}
+func Write(path string, text []byte) error { return renameio.WriteFile(path, text, 0o600) }

@@ -17,6 +17,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/google/renameio/v2"
+
 	"tiergate/loadtest/rig/kafka"
 )
 
@@ -97,10 +99,7 @@ func (c *Copies) downloads(node int32) string {
 
 func (f CopyFault) write(file string) error {
 	text := fmt.Appendf(nil, "%d %t %t", f.Delay.Milliseconds(), f.Fails, f.Once)
-	if err := os.WriteFile(file+".new", text, 0o644); err != nil { // The broker may be another user.
-		return err
-	}
-	return os.Rename(file+".new", file)
+	return renameio.WriteFile(file, text, 0o644) // The broker may be another user.
 }
 
 // Downloads returns how many downloads of an index a node has begun since Install.

@@ -4,24 +4,14 @@
 package cluster
 
 import (
-	"errors"
 	"fmt"
-	"sync"
 	"syscall"
 
 	"tiergate/loadtest/rig/kafka"
 )
 
 // Together calls action for all elements at the same time, and returns all errors.
-func Together[T any](all []T, action func(T) error) error {
-	errs := make([]error, len(all))
-	var group sync.WaitGroup
-	for i, one := range all {
-		group.Go(func() { errs[i] = action(one) })
-	}
-	group.Wait()
-	return errors.Join(errs...)
-}
+func Together[T any](all []T, action func(T) error) error { return kafka.Together(all, action) }
 
 // Kill kills nodes one after the other.
 func Kill(nodes ...*kafka.Node) {

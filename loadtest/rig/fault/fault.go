@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"time"
 
+	"tiergate/internal/program"
 	"tiergate/loadtest/report"
 	"tiergate/loadtest/rig/kafka"
 )
@@ -90,12 +91,7 @@ func Play(ctx context.Context, f Fault, lasting time.Duration) (report.Mark, err
 	defer begun()
 	err := f.Begin(begin)
 	if err == nil && lasting > 0 {
-		timer := time.NewTimer(lasting)
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
-		}
+		_ = program.Sleep(ctx, lasting) // The fault is ended in either case.
 	}
 	end, cancel := context.WithTimeout(context.WithoutCancel(ctx), kafka.WaitTimeout)
 	defer cancel()

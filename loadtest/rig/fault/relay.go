@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"golang.org/x/time/rate"
+
+	"tiergate/internal/program"
 )
 
 // Limits of a relay.
@@ -126,12 +128,10 @@ func (r *Relay) accept(ctx context.Context) {
 			return
 		}
 		if err != nil { // too many descriptors
-			select {
-			case <-ctx.Done():
+			if program.Sleep(ctx, 10*time.Millisecond) != nil {
 				return
-			case <-time.After(10 * time.Millisecond):
-				continue
 			}
+			continue
 		}
 		if p := r.add(client); p != nil {
 			r.running.Go(func() { p.run(ctx) })

@@ -20,6 +20,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"tiergate/internal/output"
 )
 
 // TieredStorage is whether brokers have a remote log storage.
@@ -196,7 +198,7 @@ func (c *Cluster) launch(ctx context.Context) error {
 	if err := c.jars.classes().prepare(ctx, c.jars.ClassPath(), len(c.nodes)); err != nil {
 		c.log.Info("Kafka starts without a class archive", "error", err)
 	}
-	if err := each(c.nodes, func(n *Node) error { return n.format(ctx) }); err != nil {
+	if err := Together(c.nodes, func(n *Node) error { return n.format(ctx) }); err != nil {
 		return err
 	}
 	for _, n := range c.nodes {
@@ -263,13 +265,13 @@ func (c *Cluster) StartNodes(ctx context.Context) error {
 			return err
 		}
 	}
-	return each(c.nodes, func(n *Node) error { return n.waitReady(ctx) })
+	return Together(c.nodes, func(n *Node) error { return n.waitReady(ctx) })
 }
 
 // Restart stops every node with SIGTERM and starts it again on its data and ports. Each
 // partition gets a new leader epoch.
 func (c *Cluster) Restart(ctx context.Context) error {
-	if err := each(c.nodes, func(n *Node) error { return n.Stop(ctx) }); err != nil {
+	if err := Together(c.nodes, func(n *Node) error { return n.Stop(ctx) }); err != nil {
 		return err
 	}
 	return c.StartNodes(ctx)
@@ -328,13 +330,7 @@ func (c *Cluster) Brokers() []*Node {
 }
 
 // BootstrapServers returns the PLAINTEXT addresses of all brokers.
-func (c *Cluster) BootstrapServers() []string {
-	var addrs []string
-	for _, n := range c.Brokers() {
-		addrs = append(addrs, n.Address())
-	}
-	return addrs
-}
+func (c *Cluster) BootstrapServers() []string { return output.Texts(c.Brokers(), (*Node).Address) }
 
 // Client returns a new franz-go client for the PLAINTEXT listeners, which the caller must close. By default it does not
 // compress, because the tests' records would then be too small to fill segments.
@@ -365,13 +361,13 @@ func (c *Cluster) properties(n *Node) map[string]string {
 	return p
 }
 
-// each calls f for every element at the same time and returns all errors together.
-func each[T any](of []T, f func(T) error) error {
-	errs := make([]error, len(of))
-	var wg sync.WaitGroup
-	for i, v := range of {
-		wg.Go(func() { errs[i] = f(v) })
+// Together does an action for all items at the same time, and returns the errors of all.
+func Together[T any](all []T, action func(T) error) error {
+	errs := make([]error, len(all))
+	var group sync.WaitGroup
+	for i, one := range all {
+		group.Go(func() { errs[i] = action(one) })
 	}
-	wg.Wait()
+	group.Wait()
 	return errors.Join(errs...)
 }

@@ -12,6 +12,8 @@ import (
 	"os"
 	"syscall"
 	"time"
+
+	"tiergate/internal/program"
 )
 
 // lockFile takes an exclusive lock that other processes respect and that the kernel
@@ -30,7 +32,7 @@ func lockFile(ctx context.Context, path string) (unlock func(), err error) {
 			f.Close()
 			return nil, fmt.Errorf("lock %s: %w", path, err)
 		}
-		if err := pause(ctx, 200*time.Millisecond); err != nil {
+		if err := program.Sleep(ctx, 200*time.Millisecond); err != nil {
 			f.Close()
 			return nil, fmt.Errorf("lock %s: held by another process: %w", path, err)
 		}

@@ -13,6 +13,8 @@ import (
 	"runtime"
 	"syscall"
 	"time"
+
+	"tiergate/internal/program"
 )
 
 // Process is a child process that does not outlive this one. All methods are safe for
@@ -144,23 +146,11 @@ func errorLines(log []byte) []byte {
 	return out
 }
 
-// pause waits, or returns the error of ctx when that ends first.
-func pause(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
 // Download calls f up to three times, until it succeeds: package registries fail at times.
 func Download(ctx context.Context, f func() error) error {
 	err := f()
 	for range 2 {
-		if err == nil || pause(ctx, 10*time.Second) != nil {
+		if err == nil || program.Sleep(ctx, 10*time.Second) != nil {
 			break
 		}
 		err = f()
@@ -181,7 +171,7 @@ func Poll(ctx context.Context, what string, cond func(context.Context) error) er
 		if last == nil || !errors.Is(err, ctx.Err()) {
 			last = err
 		}
-		if ctxErr := pause(ctx, 50*time.Millisecond); ctxErr != nil {
+		if ctxErr := program.Sleep(ctx, 50*time.Millisecond); ctxErr != nil {
 			return fmt.Errorf("gave up waiting for %s (%w); last error: %w", what, ctxErr, last)
 		}
 	}

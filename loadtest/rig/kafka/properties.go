@@ -5,6 +5,7 @@ package kafka
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -121,11 +122,7 @@ func (n *Node) writeProperties() error {
 		return fmt.Errorf("directory of node %d: %w", n.options.NodeID, err)
 	}
 	p := n.cluster.properties(n)
-	var keys []string
-	for key := range p {
-		keys = append(keys, key)
-	}
-	slices.Sort(keys)
+	keys := slices.Sorted(maps.Keys(p))
 	var b strings.Builder
 	for _, key := range keys {
 		fmt.Fprintf(&b, "%s=%s\n", key, strings.ReplaceAll(p[key], `\`, `\\`))

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"tiergate/internal/program"
 )
 
 // loadTimeout limits the wait for a topic's partitions, which never load if no record has reached a broker.
@@ -23,10 +25,8 @@ func EndTransaction(ctx context.Context, client *kgo.Client, topic string, end k
 	wait, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
 	for !loaded(client, topic) {
-		select {
-		case <-wait.Done():
-			return fmt.Errorf("wait for the partitions of %s: %w", topic, wait.Err())
-		case <-time.After(time.Millisecond):
+		if err := program.Sleep(wait, time.Millisecond); err != nil {
+			return fmt.Errorf("wait for the partitions of %s: %w", topic, err)
 		}
 	}
 	return client.EndTransaction(ctx, end)

@@ -20,6 +20,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/google/renameio/v2"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/loadtest/rig/authority"
@@ -217,9 +218,8 @@ func (l *Lab) HideSegments(node int32) error {
 func (l *Lab) ConnectRemote(node int32) error { return l.link(node, "remote") }
 
 func (l *Lab) link(node int32, folder string) error {
-	next := l.remoteOf(node) + ".next"
-	if err := os.Symlink(folder, next); err != nil {
+	if err := renameio.Symlink(folder, l.remoteOf(node)); err != nil {
 		return fmt.Errorf("remote storage of node %d: %w", node, err)
 	}
-	return os.Rename(next, l.remoteOf(node))
+	return nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
+	"tiergate/internal/program"
 	"tiergate/loadtest/rig/cluster"
 )
 
@@ -93,15 +94,10 @@ func (l *Lab) Produce(ctx context.Context, topics ...Topic) (stop func() error) 
 	running, cancel := context.WithCancel(ctx)
 	var producer sync.WaitGroup
 	producer.Go(func() {
-		tick := time.NewTicker(liveEvery)
-		defer tick.Stop()
-		for n := 0; ; n++ {
-			select {
-			case <-running.Done():
-				return
-			case <-tick.C:
-				l.produce(ctx, all[n%len(all)].topic, all[n%len(all)].index, liveBytes)
-			}
+		n := 0
+		for range program.Ticks(running, liveEvery) {
+			l.produce(ctx, all[n%len(all)].topic, all[n%len(all)].index, liveBytes)
+			n++
 		}
 	})
 	return func() error {

@@ -4,7 +4,6 @@
 package rebuildlab
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,9 +44,9 @@ func (l *Lab) WriteKey(name string, node int32, lifetime time.Duration) (file st
 	pair, err := l.ca.Issue(authority.Leaf{Name: name, Hosts: []string{l.ip(node)}, NotAfter: time.Now().Add(lifetime)})
 	file = l.File(name + ".pem")
 	if err == nil {
-		err = os.WriteFile(file+".next", pair.Keystore(), 0o600)
+		err = authority.Write(file, pair.Keystore())
 	}
-	return file, cmp.Or(err, os.Rename(file+".next", file))
+	return file, err
 }
 
 // Configure sets a dynamic config of a node. Setting KeyStore to what it is reloads that file.

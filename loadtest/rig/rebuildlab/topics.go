@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"tiergate/internal/output"
 	"tiergate/loadtest/rig/cluster"
 	"tiergate/loadtest/rig/kafka"
 )
@@ -166,9 +167,5 @@ func (l *Lab) ElectPreferred(ctx context.Context, topics ...Topic) error {
 
 // Names returns the names of topics.
 func Names(topics ...Topic) []string {
-	var names []string
-	for _, t := range topics {
-		names = append(names, t.Name)
-	}
-	return names
+	return output.Texts(topics, func(t Topic) string { return t.Name })
 }

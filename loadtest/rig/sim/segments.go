@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/internal/program"
 )
 
 // Roll closes the active segment of a partition. Until then, all that is not uploaded is in that segment.
@@ -36,10 +38,7 @@ func (c *Cluster) delayFetch(req *kmsg.FetchRequest, body []byte) {
 	}
 	clear(limits[:4]) // MaxWaitMillis
 	if !c.readsClosedSegment(req) {
-		select {
-		case <-time.After(time.Duration(req.MaxWaitMillis) * time.Millisecond):
-		case <-c.ctx.Done():
-		}
+		_ = program.Sleep(c.ctx, time.Duration(req.MaxWaitMillis)*time.Millisecond)
 	}
 }
 

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/sasl"
+
+	"tiergate/internal/program"
 )
 
 const (
@@ -223,15 +225,10 @@ func (g *Guard) note(e *Error) {
 
 // watch runs until no pause is left.
 func (g *Guard) watch() {
-	ticker := time.NewTicker(watchEvery)
-	defer ticker.Stop()
-	for left := true; left; {
-		select {
-		case <-g.running.Done():
+	for range program.Ticks(g.running, watchEvery) {
+		if !g.dropEnded() {
 			return
-		case <-ticker.C:
 		}
-		left = g.dropEnded()
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/output"
 	"tiergate/proxy/replica"
 	"tiergate/upstream"
 	"tiergate/upstream/lookup"
@@ -63,11 +64,7 @@ func (v *View) Lists(id int32) bool {
 
 // TopicsOf returns the topics of sorted replicas.
 func TopicsOf(replicas []Assigned) []string {
-	var topics []string
-	for _, a := range replicas {
-		topics = append(topics, a.Topic)
-	}
-	return slices.Compact(topics)
+	return slices.Compact(output.Texts(replicas, func(a Assigned) string { return a.Topic }))
 }
 
 // Describe requests the metadata of topics; nil: of all.

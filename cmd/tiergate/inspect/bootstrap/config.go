@@ -155,7 +155,7 @@ upstream:
   # For clients on other machines, listen on 0.0.0.0 and advertise a name of this machine.
 %s  - name: clients
     bootstrap: "127.0.0.1:%d"
-%s`, program.Count(len(c.nodes), "broker"), list(slices.Concat(c.servers, c.spareServers)), loginconfig.ConnectToKeys(c.connectTo)+login,
+%s`, program.Count(len(c.nodes), "broker"), loginconfig.List(slices.Concat(c.servers, c.spareServers)), loginconfig.ConnectToKeys(c.connectTo)+login,
 		c.listenerComment(), at.bootstrap(), nodeKeys(ports))
 	return text + fmt.Sprintf("admin:\n  address: %s\n", strictyaml.Quote(at.admin())) + c.featureKeys, nil
 }
@@ -241,12 +241,4 @@ func nodeKeys(ports map[int32]int) string {
 	return fmt.Sprintf(
 		"    nodes: \"127.0.0.1:%d-%d\" # for the node ids %d to %d\n    first_node_id: %[3]d\n    advertised_host: 127.0.0.1\n",
 		ports[least], ports[most], least, most)
-}
-
-func list(texts []string) string {
-	quoted := make([]string, len(texts))
-	for i, text := range texts {
-		quoted[i] = strictyaml.Quote(text)
-	}
-	return "[" + strings.Join(quoted, ", ") + "]"
 }

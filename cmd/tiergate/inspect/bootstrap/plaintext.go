@@ -105,7 +105,7 @@ func isLoopback(server string) bool {
 // writes the copy. The command relies on the rule that the later of two lines with the same key counts.
 func plaintextCopy(file string) (name, command string) {
 	name = shell.Line("local-" + filepath.Base(file))
-	return name, fmt.Sprintf("(umask 077; { cat %s; echo; echo security.protocol=SASL_PLAINTEXT; } > %s)", shell.Line(absolute(file)), name)
+	return name, fmt.Sprintf("(umask 077; { cat %s; echo; echo security.protocol=SASL_PLAINTEXT; } > %s)", shell.Line(textfile.Absolute(file)), name)
 }
 
 // clientHelp says what clients of a listener need besides its address, and how to try it.
@@ -128,8 +128,8 @@ func (c *Cluster) clientHelp(listener string) string {
 		for _, flag := range [][2]string{
 			{"mechanism", string(s.Mechanism)},
 			{"username", f.SASLUsername},
-			{"password-file", absolute(f.SASLPasswordFile)},
-			{"token-file", absolute(f.SASLTokenFile)},
+			{"password-file", textfile.Absolute(f.SASLPasswordFile)},
+			{"token-file", textfile.Absolute(f.SASLTokenFile)},
 		} {
 			if flag[1] != "" {
 				ours += " --sasl-" + flag[0] + " " + shell.Line(flag[1])
@@ -138,7 +138,7 @@ func (c *Cluster) clientHelp(listener string) string {
 		kafkas = " --command-config FILE"
 	case c.login.TLS == nil:
 		text += "Clients log in with their own SASL.\n"
-		ours = " --command-config " + shell.Line(absolute(f.CommandConfig))
+		ours = " --command-config " + shell.Line(textfile.Absolute(f.CommandConfig))
 		kafkas = ours
 	default:
 		local, command := plaintextCopy(f.CommandConfig)
@@ -149,12 +149,4 @@ func (c *Cluster) clientHelp(listener string) string {
 	return text + fmt.Sprintf("Try: tiergate offsets -b %s%s\n"+
 		"Or, with the tools of Kafka 4.2 or later: kafka-get-offsets.sh --bootstrap-server %[1]s --time earliest-pending-upload%[3]s\n",
 		listener, ours, kafkas)
-}
-
-// absolute returns a path that also works from another directory. An empty path stays empty.
-func absolute(name string) string {
-	if abs, err := filepath.Abs(textfile.Resolve("", name)); name != "" && err == nil {
-		return abs
-	}
-	return name
 }

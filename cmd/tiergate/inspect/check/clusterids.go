@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"tiergate/cmd/tiergate/server/clusters"
+	"tiergate/codec"
+	"tiergate/internal/output"
 	"tiergate/upstream"
 )
 
@@ -21,10 +23,7 @@ func (b *Cluster) probeClusterIDs(ctx context.Context, current *clusters.Current
 		return // A note or a problem about the bootstrap servers says so.
 	}
 
-	var addresses []string
-	for _, n := range b.known() {
-		addresses = append(addresses, n.Address())
-	}
+	addresses := output.Texts(b.known(), codec.Node.Address)
 	found, err := current.ClusterIDs(ctx, b.NamedCluster, addresses)
 	if err != nil {
 		b.unverified = append(b.unverified, fmt.Sprintf("the cluster ids of the brokers are not verified: %v", err))

@@ -15,6 +15,7 @@ import (
 	"tiergate/cmd/tiergate/server/clusters"
 	"tiergate/codec"
 	"tiergate/config"
+	"tiergate/internal/output"
 	"tiergate/internal/program"
 	"tiergate/upstream/lookup"
 	"tiergate/upstream/survey"
@@ -67,10 +68,7 @@ func probeMonitor(ctx context.Context, of *clusters.Cluster) []string {
 
 // hiddenFrom returns notes on the topics that the monitor would select if it had permission to describe them.
 func hiddenFrom(ctx context.Context, client survey.Client, m *config.Monitor, seen []string) (notes []string) {
-	var selected []string
-	for _, pattern := range m.Topics {
-		selected = append(selected, string(pattern))
-	}
+	selected := output.Texts(m.Topics, func(pattern config.TopicPattern) string { return string(pattern) })
 	hidden, err := survey.FindHidden(ctx, client, selected, seen, survey.Options{})
 	if err != nil {
 		return []string{"it is unknown whether the upload monitor sees all topics: " + err.Error()}

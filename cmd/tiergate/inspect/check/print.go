@@ -7,7 +7,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"strings"
 
@@ -99,11 +98,7 @@ func more(brokers []namedBroker) string {
 	for _, b := range brokers {
 		counts[b.Support]++
 	}
-	var kinds []string
-	for _, kind := range slices.Sorted(maps.Keys(counts)) {
-		kinds = append(kinds, fmt.Sprintf("%d %s", counts[kind], kind))
-	}
-	return fmt.Sprintf("and %d more: %s\n", len(brokers), strings.Join(kinds, ", "))
+	return fmt.Sprintf("and %d more: %s\n", len(brokers), output.Tally(counts))
 }
 
 type namedBroker struct {

@@ -24,6 +24,7 @@ import (
 
 	"tiergate/config"
 	"tiergate/internal/input/tlsfile"
+	"tiergate/internal/program"
 	"tiergate/proxy/identity"
 )
 
@@ -231,15 +232,8 @@ func (s *Store) Watch(ctx context.Context) {
 	if len(s.all) == 0 {
 		return
 	}
-	ticker := time.NewTicker(pollEvery)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-			s.poll()
-		}
+	for range program.Ticks(ctx, pollEvery) {
+		s.poll()
 	}
 }
 

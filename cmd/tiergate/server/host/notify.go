@@ -12,6 +12,8 @@ import (
 	"os"
 	"strconv"
 	"time"
+
+	"tiergate/internal/program"
 )
 
 // States that a service manager gets (sd_notify(3)).
@@ -88,14 +90,7 @@ func (n Notifier) Watch(ctx context.Context, alive func(context.Context) error) 
 	if n.socket == nil || interval == 0 {
 		return
 	}
-	ticker := time.NewTicker(interval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return
-		}
+	for range program.Ticks(ctx, interval) {
 		within, cancel := context.WithTimeout(ctx, interval)
 		err := alive(within)
 		cancel()

@@ -121,11 +121,7 @@ func nodeRows(l config.Listener, known map[int32]string) []Row {
 
 // BootstrapServers returns those of a cluster as HOST:PORT.
 func BootstrapServers(of config.NamedCluster) []string {
-	var list []string
-	for _, a := range of.Upstream.BootstrapServers {
-		list = append(list, a.String())
-	}
-	return list
+	return output.Texts(of.Upstream.BootstrapServers, config.HostPort.String)
 }
 
 // PrintMap writes the map as a table.
@@ -137,7 +133,12 @@ func PrintMap(w io.Writer, rows []Row) error {
 	for _, r := range rows {
 		lines = append(lines, []string{r.Cluster, r.Listener, r.Serves, r.Advertised, r.Listens, r.Broker})
 	}
-	return output.WriteTable(w, lines)
+	table := output.Table{Lines: lines}
+	if !slices.ContainsFunc(rows, func(r Row) bool { return r.Cluster != "" }) {
+		table.Hidden = []int{0}
+	}
+	_, err := io.WriteString(w, table.String())
+	return err
 }
 
 // LogChanges logs the addresses of each listener that was not there before, and the names of those that are gone.
