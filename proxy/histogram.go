@@ -95,14 +95,6 @@ func cellOf(d time.Duration) int {
 	return i
 }
 
-// count returns how many durations were counted.
-func (h *histogram) count() (total uint64) {
-	for _, n := range h.counts {
-		total += n
-	}
-	return total
-}
-
 // add adds the counts of another histogram and sets them to zero.
 func (h *histogram) add(other *histogram) {
 	h.sum += other.sum

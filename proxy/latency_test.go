@@ -78,3 +78,11 @@ func BenchmarkStopwatch(b *testing.B) {
 		w.end()
 	}
 }
+
+// count returns how many durations were counted.
+func (h *histogram) count() (total uint64) {
+	for _, n := range h.counts {
+		total += n
+	}
+	return total
+}
