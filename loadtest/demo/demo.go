@@ -195,5 +195,5 @@ func (d *demo) move(step int) error {
 			p++
 		}
 	}
-	return nil
+	return d.cluster.RecordUploads()
 }

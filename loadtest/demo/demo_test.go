@@ -9,6 +9,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -172,6 +173,20 @@ func TestDemoLogsMove(t *testing.T) {
 		if r.Key == kmsg.ListOffsets && r.Version > 10 {
 			t.Errorf("node %d received ListOffsets %d", r.NodeID, r.Version)
 		}
+	}
+}
+
+// Somebody who tries `tiergate replicas` on the demo gets no false alarm.
+func TestDemoRecordsItsUploads(t *testing.T) {
+	d, _ := startDemo(t)
+	for step := range 2 * uploadEvery {
+		if err := d.move(step); err != nil {
+			t.Fatal(err)
+		}
+	}
+	out, err := exec.CommandContext(t.Context(), binary, "replicas", "-b", d.cluster.Addresses()[0]).CombinedOutput()
+	if err != nil || !strings.Contains(string(out), "21 replicas: 21 intact") {
+		t.Errorf("%v:\n%s", err, out)
 	}
 }
 

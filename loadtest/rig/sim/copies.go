@@ -36,21 +36,23 @@ func (c *Cluster) StartCopy(topic string, partition int32, ago time.Duration) er
 	return c.writeMetadata(segment.Record())
 }
 
-// RecordUploads writes into __remote_log_metadata one finished segment for each partition that has uploads, as the brokers
-// would have done. It creates that topic if necessary.
+// RecordUploads writes into __remote_log_metadata one finished segment for each partition that has new uploads, as the
+// brokers would have done. It creates that topic if necessary.
 func (c *Cluster) RecordUploads() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var values [][]byte
 	for _, t := range c.topics {
 		for i, p := range t.partitions {
-			if p.log.HighestRemote() < p.log.LogStart() {
+			start := max(p.log.LogStart(), p.recordedTo)
+			if p.log.HighestRemote() < start {
 				continue
 			}
 			segment := tierlog.RemoteSegment{
 				Topic: t.name, TopicID: c.kfake.TopicInfo(t.name).TopicID, Partition: int32(i),
-				Start: p.log.LogStart(), End: p.log.HighestRemote(), Epochs: p.log.RemoteEpochs(),
+				Start: start, End: p.log.HighestRemote(), Epochs: p.log.RemoteEpochs(start),
 			}
+			p.recordedTo = segment.End + 1
 			_, _ = rand.Read(segment.ID[:]) // It never fails.
 			values = append(values, segment.Record(), segment.Update(tierlog.CopySegmentFinished))
 		}

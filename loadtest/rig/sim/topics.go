@@ -40,6 +40,8 @@ type partition struct {
 	transaction bool
 	// activeFrom is the first offset of the active segment, unless more is uploaded.
 	activeFrom int64
+	// recordedTo is the offset after the last one that RecordUploads has recorded.
+	recordedTo int64
 	// replicas are the logs of brokers that differ from log, by node id.
 	replicas map[int32]*tierlog.Log
 	// outOfSync are the nodes that are not in the ISR.

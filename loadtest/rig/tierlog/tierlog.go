@@ -269,11 +269,14 @@ func (l *Log) noteTiered(epoch int32, last int64) {
 // epoch: what the topic __remote_log_metadata holds of the log.
 func (l *Log) Tiered() []EpochStart { return slices.Clone(l.tiered) }
 
-// RemoteEpochs returns the first offset of each epoch from the log start up to the highest remote offset.
-func (l *Log) RemoteEpochs() (epochs []EpochStart) {
+// RemoteEpochs returns the first offset of each epoch between an offset and the end of the uploads.
+func (l *Log) RemoteEpochs(from int64) (epochs []EpochStart) {
 	for _, e := range l.epochs {
-		if e.start <= l.highestRemote {
-			epochs = append(epochs, EpochStart{Epoch: e.epoch, Offset: max(e.start, l.logStart)})
+		switch {
+		case e.start <= from:
+			epochs = []EpochStart{{Epoch: e.epoch, Offset: from}}
+		case e.start <= l.highestRemote:
+			epochs = append(epochs, EpochStart{Epoch: e.epoch, Offset: e.start})
 		}
 	}
 	return epochs
