@@ -261,6 +261,9 @@ func TestKeyFaults(t *testing.T) {
 		`f:7:5: listeners[0].advertized_host: unknown key: did you mean "advertised_host"?`)
 	f(with(t, "upstream:", "upstreams:"), `f:1:1: upstreams: unknown key: did you mean "upstream"?`)
 	f(with(t, "bootstrap_servers", "Bootstrap_Server"), `f:2:3: upstream.Bootstrap_Server: unknown key: did you mean "bootstrap_servers"?`)
+	f(readmeFile+"tiering: {verdict_ttl: 1m}\nlimits: {verdict_timeout: 2s}\n",
+		`f:11:11: tiering.verdict_ttl: this key was renamed: write "status_ttl" instead`,
+		`f:12:10: limits.verdict_timeout: this key was renamed: write "remote_storage_timeout" instead`)
 	// The right key beside the misspelt one is still checked.
 	f(with(t, "    nodes:", "    node: x\n    nodes:", "9200-9209\" ", "9209-9200\" "),
 		`f:6:5: listeners[0].node: unknown key: did you mean "nodes"?`,

@@ -29,6 +29,7 @@ func newDecoder(file, folder string) *decoder {
 		Empty:  "at least upstream.bootstrap_servers and listeners; start from docs/tiergate.example.yaml",
 		Scalar: yamlScalar, Synonym: synonym, Custom: d.custom, Wanted: wanted, Defaults: setDefaults,
 		Secret: mayHaveSecret, Keys: Keys,
+		Successors: map[string]string{"verdict_ttl": "status_ttl", "verdict_timeout": "remote_storage_timeout"},
 	})
 	return d
 }

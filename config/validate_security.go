@@ -277,6 +277,8 @@ func (d *decoder) credentials(path string, s *SASL, name, secret string) {
 func (d *decoder) secret(at string, err error) {
 	var fault *FileFault
 	switch {
+	case errors.As(err, &fault) && strings.HasSuffix(fault.Problem, "UTF-8"): // The remedy is another encoding, not another name.
+		d.Fault(at, "the file %s", fault.Problem)
 	case errors.As(err, &fault):
 		d.Fault(at, "the file %s: want %s", fault.Problem, wantSecret)
 	case err != nil:

@@ -95,6 +95,10 @@ func (d *Decoder) unknown(path string, e Entry, known []string) {
 		d.FaultAt(e.At, path, "%v", errSeparator)
 		return
 	}
+	if successor := d.schema.Successors[e.Key]; slices.Contains(known, successor) {
+		d.FaultAt(e.At, key, "this key was renamed: write %q instead", successor)
+		return
+	}
 	if meant := Nearest(e.Key, known); meant != "" {
 		if d.Missing(Join(path, meant)) {
 			d.Faulty[Join(path, meant)] = true

@@ -51,6 +51,8 @@ type Schema struct {
 	Check func(path string, block reflect.Value)
 	// Secret reports whether faults must not quote the value at a path.
 	Secret func(path string) bool
+	// Successors has the key that replaces each removed key, where the nearest spelling would be another key.
+	Successors map[string]string
 	// Keys returns the paths of all keys, to suggest the place of a key that is in the wrong block.
 	Keys func() []string
 }

@@ -96,7 +96,7 @@ func TestSlips(t *testing.T) {
 		`map: {a: b, d:"e, f"}`:    "f:1:13: " + separator,
 		"{text = secret}":          "f:1:2: " + separator,
 		"map: password=secret":     "f:1:6: map: " + separator,
-		"{list:[b,c]}":             "f:1:7: invalid YAML: did not find expected ',' or '}' while parsing a flow mapping that begins on line 1",
+		"{list:[b,c]}":             "f:1:7: invalid YAML: did not find expected ',' or '}'; " + separator,
 		"text: 'ä'#one":            "f:1:10: invalid YAML: found a comment without preceding whitespace",
 		`{"text": "\ud83d\ude00"}`: "f:1:13: invalid YAML: found invalid Unicode character escape code while scanning a quoted scalar that begins on line 1",
 		"%YAML 1.2\n---\ntext: a":  "f:1:1: invalid YAML: this version is not supported: remove the line with %YAML",

@@ -58,6 +58,8 @@ func (d *Decoder) syntax(text string, err error) {
 		message = "found the fence of a Markdown code block: remove this line and the last one"
 	case slashComment.MatchString(above + "\n" + line):
 		message += "; a comment begins with #, not with //"
+	case strings.Contains(message, "expected ','") && (strings.Contains(line, ":[") || strings.Contains(line, ":{")):
+		message += "; " + errSeparator.Error()
 	case bareIPv6.MatchString(line):
 		message += `; an IPv6 address needs quotes: "[::1]:9092"`
 	case wrongIndentation.MatchString(message) && noSeparator.MatchString(above+"\n"+line):
