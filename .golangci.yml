@@ -89,7 +89,7 @@ linters:
           files:
             - "!$test"
             - "${config-path}/{codec,rewrite,cache/tiered,cmd/tiergate/broker/recovery}/**"
-          allow: [tiergate/codec, tiergate/rewrite/pendingupload, github.com/twmb/franz-go/pkg/kmsg]
+          allow: [tiergate/codec, tiergate/rewrite/pendingupload, github.com/twmb/franz-go/pkg/kmsg, github.com/twmb/franz-go/pkg/kerr]
           deny:
             - pkg: context
             - pkg: log

@@ -104,7 +104,7 @@ func cutRecords(front []byte, body int) {
 	const abortedLen = 16
 	c.Skip(abortedLen * max(0, c.ArrayLen(abortedLen)))
 	if length := c.Int32(); c.Err() == nil && int(length) > c.Left() {
-		binary.BigEndian.PutUint32(front[c.Off()-4:], uint32(c.Left())) //nolint:gosec // Left is below length, which is an int32.
+		binary.BigEndian.PutUint32(front[c.Off()-4:], uint32(c.Left()))
 	}
 }
 

@@ -79,7 +79,6 @@ func (h head) incremental() bool { return h.sessionEpoch() > 0 }
 
 // endSession has the leader respond with INVALID_FETCH_SESSION_EPOCH, and nothing else.
 func (h head) endSession() {
-	//nolint:gosec // Kafka's integers are signed, and the width stays.
 	binary.BigEndian.PutUint32(h.fields[headSessionEpoch:], uint32(h.sessionEpoch()%math.MaxInt32+1))
 }
 
@@ -160,8 +159,6 @@ type Edits struct {
 func (e *Edits) Topic(topic []byte) { e.topic = string(topic) }
 
 // Partition changes the fixed fields of a partition in place. Any other error of the leader stays.
-//
-//nolint:gosec // Kafka's integers are signed, and each conversion keeps the width.
 func (e *Edits) Partition(fields []byte) {
 	const errorAt = 4
 	if e.rewound[key{e.topic, readInt32(fields)}] && int16(binary.BigEndian.Uint16(fields[errorAt:])) == kerr.UnknownLeaderEpoch.Code {
@@ -170,9 +167,9 @@ func (e *Edits) Partition(fields []byte) {
 }
 
 func readInt32(b []byte) int32 {
-	return int32(binary.BigEndian.Uint32(b)) //nolint:gosec // Kafka's integers are signed, and the width stays.
+	return int32(binary.BigEndian.Uint32(b))
 }
 
 func readInt64(b []byte) int64 {
-	return int64(binary.BigEndian.Uint64(b)) //nolint:gosec // Kafka's integers are signed, and the width stays.
+	return int64(binary.BigEndian.Uint64(b))
 }

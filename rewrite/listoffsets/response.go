@@ -58,7 +58,7 @@ func appendTopic(out []byte, c *codec.Cursor, version int16) []byte {
 	for ; partitions > 0 && c.Err() == nil; partitions-- {
 		out = append(out, c.Skip(indexLen)...)
 		code := errorAt(version, c.Int16())
-		out = binary.BigEndian.AppendUint16(out, uint16(code)) //nolint:gosec // Kafka's integers are signed, and the width stays.
+		out = binary.BigEndian.AppendUint16(out, uint16(code))
 		out = append(out, c.Skip(timestampLen+offsetLen)...)
 		leaderEpoch := c.Skip(epochLen)
 		if version >= firstLeaderEpoch {

@@ -1,7 +1,6 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package scale measures tiergate in front of a large simulated cluster.
 package scale
 
 import (

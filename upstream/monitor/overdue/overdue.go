@@ -1,8 +1,8 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package overdue has the one rule that says whether the uploads of a partition are overdue, and the words for it. The
-// status page, the log, the metrics and `tiergate offsets` all use it, and the alerts have the same threshold.
+// Package overdue has the states and causes of late uploads, and the words for them. The status page, the log, the metrics
+// and `tiergate offsets` all use it, and the alerts have the same threshold. Package monitor decides which state applies.
 package overdue
 
 import (

@@ -115,7 +115,7 @@ func saveSteps(o *outcome.Outcome) []shell.Step {
 	return steps
 }
 
-func strangerSteps(o *outcome.Outcome) []shell.Step {
+func strangerSteps() []shell.Step {
 	return []shell.Step{{Do: shell.Fix, Text: "Before the broker starts, copy its metadata directory and its log directories to another place. " +
 		`Start it only if its topics were deleted on purpose. Otherwise see "If wiped nodes have formed an empty cluster" in docs/quorum.md.`}}
 }

@@ -31,7 +31,7 @@ func nextSteps(o *outcome.Outcome) []shell.Step {
 	case o.HeldBack:
 		return stepsWhileHeld(o)
 	case o.IsStranger:
-		return strangerSteps(o)
+		return strangerSteps()
 	case !o.Connected || o.DryRun || !o.Finished:
 		return []shell.Step{}
 	}
