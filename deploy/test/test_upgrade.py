@@ -94,7 +94,7 @@ class UpgradeTest(ServerTest):
         )
         for earlier, today, order in (
             ("", add, ["keys", "format", "tiergate"]),
-            (by_apply, add.replace("--install", "--install --take-ownership"), ["keys", "format", "tiergate"]),
+            (by_apply, add.replace("--install", "--install --take-ownership --force-conflicts"), ["keys", "format", "tiergate"]),
             (add.replace("deploy/chart", RELEASE), add, ["keys", "format", "tiergate"]),
         ):
             with self.subTest(earlier):
