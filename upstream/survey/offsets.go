@@ -33,7 +33,8 @@ type node struct {
 	opts *Options
 	to   kmsg.Requestor
 	// err is that of its first failed request, so a silent broker costs one timeout.
-	err error
+	err          error
+	hasResponded bool
 }
 
 func (n *node) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
@@ -48,6 +49,7 @@ func (n *node) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, er
 		err = fmt.Errorf("the broker does not respond: %w", limited.Err())
 	}
 	n.err = err
+	n.hasResponded = n.hasResponded || err == nil
 	return resp, err
 }
 

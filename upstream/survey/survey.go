@@ -110,11 +110,28 @@ func newSurvey(cluster kmsg.Requestor, broker func(int32) kmsg.Requestor, opts O
 	if opts.Sample <= 0 {
 		opts.Sample = DefaultSample
 	}
-	counted := requestor(func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	s := &survey{opts: opts, broker: broker, nodes: map[int32]*node{}}
+	s.cluster = requestor(func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 		opts.OnRequest()
-		return cluster.Request(ctx, req)
+		return cmp.Or(s.besideSilent(), cluster).Request(ctx, req)
 	})
-	return &survey{opts: opts, cluster: counted, broker: broker, nodes: map[int32]*node{}}
+	return s
+}
+
+// besideSilent returns a broker that has responded, if another one was silent, and otherwise nil. A client may choose the
+// silent broker for a request that any broker can serve, and that request would use up the time of the whole survey.
+func (s *survey) besideSilent() (responsive kmsg.Requestor) {
+	anySilent := false
+	for _, n := range s.nodes {
+		anySilent = anySilent || errors.Is(n.err, context.DeadlineExceeded)
+		if n.err == nil && n.hasResponded {
+			responsive = n.to
+		}
+	}
+	if !anySilent {
+		return nil
+	}
+	return responsive
 }
 
 func (s *survey) take(ctx context.Context, topics []string) ([]*Partition, error) {
