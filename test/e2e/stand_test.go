@@ -78,6 +78,7 @@ listeners:
   - name: sidecar
     direct: {%q: %q}
 earliest_pending_upload: %s
+replica_bootstrap: off # The lookups are also compared for replica ids. The suite replicas tests the rule for followers.
 limits: {remote_storage_timeout: 1m}
 `, s.serviceAddress, ports[0], ports[1], ports[2], sidecar, s.directB.Address(), mode))
 	s.rewriteA = record(t, kafka.Loopback(ports[0]), "127.0.0.2:"+strconv.Itoa(ports[0]))
