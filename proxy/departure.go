@@ -5,6 +5,7 @@ package proxy
 
 import (
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"tiergate/codec"
@@ -45,6 +46,8 @@ const (
 // departure says whether a client has left during a dial.
 type departure struct {
 	presence presence
+	// handshaking is set off the loop, during the TLS handshake with the broker.
+	handshaking atomic.Bool
 	// at is when the client left, or else when it last sent bytes.
 	at time.Time
 }
@@ -60,7 +63,9 @@ func (d *departure) event(s *session, e reactor.Edges) {
 	case was == clientGone:
 	case e.Failed, e.HungUp && was == clientPresent && silence >= minPatience:
 		d.presence = clientGone
-		if !s.requests.mayHoldOneWay() {
+		// Only a handshake that times out shows a frozen broker, and clients may give up earlier.
+		awaitsVerdict := !e.Failed && d.handshaking.Load()
+		if !s.requests.mayHoldOneWay() && !awaitsVerdict {
 			s.end(reasonClientClosed, nil)
 		}
 	case e.HungUp:

@@ -278,7 +278,9 @@ func (d *dialing) connect(ctx context.Context, s *session, dial Dial) (link brok
 	}
 
 	at := c.RemoteAddr()
+	s.departure.handshaking.Store(true)
 	link.socket, err = e.brokerHandshake(ctx, c, name, d.certificate)
+	s.departure.handshaking.Store(false)
 	if err == nil {
 		return link, nil
 	}
