@@ -95,7 +95,7 @@ func hasPendingUpload(version string) bool {
 // canRequestPendingUpload says which clients have -6.
 func canRequestPendingUpload(c clients.Client) bool {
 	switch c.Name {
-	case "kafka-tools", "github.com/twmb/franz-go":
+	case "kafka-tools", "github.com/twmb/franz-go", "@platformatic/kafka":
 		return true
 	case "kafka-clients":
 		return c.Version >= kafka.Kafka42
