@@ -131,11 +131,11 @@ func (p *topic) awaitNewUpload(ctx context.Context, before []string) error {
 	if err != nil {
 		return err
 	}
-	local := p.localFiles(leader)
-	if len(local) < 2 {
-		return fmt.Errorf("node %d has no closed segment: %v", leader, local)
+	// After an election by hand, Kafka can delete a segment as soon as it is uploaded. Any new upload then counts.
+	base := ""
+	if local := p.localFiles(leader); len(local) >= 2 {
+		base = strings.TrimSuffix(filepath.Base(local[len(local)-2]), ".log")
 	}
-	base := strings.TrimSuffix(filepath.Base(local[len(local)-2]), ".log")
 	return cluster.Poll(ctx, "the upload of segment "+base, func(context.Context) error {
 		if !slices.ContainsFunc(p.remoteFiles(base), func(file string) bool { return !slices.Contains(before, file) }) {
 			return errors.New("remote storage lacks it")
