@@ -46,6 +46,8 @@ func newRig(t *testing.T) *rig {
 	r.write(t, "kafka.pem", pair.Keystore())
 
 	properties := security.TLSProperties(routed, r.file("kafka.pem"), r.file("ca.pem"), security.ClientCertificatesNone)
+	// `replicas` reads the metadata topic, also while node 2 is down.
+	properties["rlmm.config.remote.log.metadata.topic.replication.factor"] = "2"
 	nodes := []kafka.NodeOptions{{NodeID: 1}, {NodeID: 2, Role: kafka.RoleBroker}}
 	for i := range nodes {
 		nodes[i].Listeners = []kafka.Listener{
