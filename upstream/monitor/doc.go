@@ -28,6 +28,11 @@
 //	from each leader:
 //	  Fetch                        one batch for its age, for each partition whose -6 has changed (oldest.go)
 //
+// Each leader gets 4 to 14 requests for offsets. A round times out after the interval or 5 s, whichever is longer, and the
+// partitions of a leader that has not responded by then have no offsets. After a slow response, the following rounds may
+// take 32 times as long as that response, up to 160 s. When a broker stops responding, the partitions of other leaders can
+// be unknown too, for one or two rounds.
+//
 // backlog.go keeps what is proved of a partition, pace.go follows the total of its leader, and verdict.go turns both into a
 // state and a cause. budget.go limits the requests, and sparing.go those that are denied.
 //
@@ -41,7 +46,8 @@
 // batches are large.
 //
 // If -6 has no offset, a partition has 0 pending records only if -5 is at the end of the log, the log is empty, or the
-// topic is not tiered. Otherwise the leader may just not know its uploads.
+// topic is not tiered. Otherwise the leader may just not know its uploads. If such a leader still has its entire log on
+// disk, it returns the log start for -6, and all records count as pending.
 //
 // Offsets only grow, and -5 <= -6 <= -1 always holds. The monitor requests them in that order, so the number of
 // pending records is never negative. If a broker does not support -6, a Reader computes it.
@@ -70,6 +76,20 @@
 // A topic without READ cannot be probed. Its partitions are unknown until more has been appended without an upload than
 // segment.bytes or segment.ms allow, and overdue 2 minutes later. Each upload begins that time again.
 //
+// # What the evidence cannot show
+//
+// The overdue time is a lower bound. If the monitor saw the segment close, the true time is up to two intervals plus 3 %
+// longer. If a segment was closed before the start, and no copy has been started, its partition is unknown until the segment
+// is uploaded or overdue, which takes up to 3 minutes. A partition whose segments close every minute or two can be unknown
+// for a round. A reload or an upgrade keeps all times, and leaves a gap in the series only if its first round takes over 15 s.
+//
+// Without __remote_log_metadata, a partition can stay unknown if its first pending batch is larger than the broker's
+// fetch.max.bytes, or is the only batch of its segment. Such a batch can delay the leader's other verdicts by a few minutes.
+//
+// The monitor starts with at most the last 20,000 records of each partition of that topic. A copy that began to hang before
+// those records makes its partition overdue without a cause. If a leader of Kafka 3.9 has restarted twice during a hanging
+// copy before the monitor began to watch, the copy passes for a failing one for up to 10 minutes.
+//
 // # Copies that fail, hang or take long
 //
 // A copy hangs if it has been running for more than 2 minutes, and for twice as long as the other copies of its partition
@@ -84,7 +104,11 @@
 //
 // A delay counts from the highest timestamp in a segment, which no request returns. So the monitor reads the segment if the
 // delay may be over, or if segment.bytes is at most 16 MiB. Other partitions with a closed segment are delayed, unless
-// __remote_log_metadata shows a failing or hanging copy.
+// __remote_log_metadata shows a failing or hanging copy. Without that topic, an outage can stay unnoticed until about one
+// more segment has passed the delay.
+//
+// The overdue time begins again after each upload. So if copies are too slow, but one finishes at least every 2 minutes, the
+// partition is never overdue. It becomes unknown once its backlog is well beyond the delay.
 //
 // # The pace
 //
@@ -107,4 +131,11 @@
 // ListOffsets finds the offset for a timestamp, but not the timestamp for an offset. So the monitor fetches the batch at
 // -6, and reads its header. The broker returns the whole batch, however small the request's byte limit is. A batch never
 // changes, so one Fetch is enough after each upload of a segment.
+//
+// # The bytes
+//
+// Brokers report only the size of a whole local log, so the pending bytes are that size times the share of the local records
+// that are pending. That is exact if no uploaded segment is left on the disk. If pending and uploaded records differ in size,
+// batching or compression, the estimate is wrong by that factor. It is too high by the share of what DeleteRecords has left
+// of the first segment, and of the records that are not replicated yet. It lacks the writes since the last round.
 package monitor

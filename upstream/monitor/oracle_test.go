@@ -13,7 +13,7 @@ import (
 	"tiergate/upstream/monitor/overdue"
 )
 
-// oracle knows what the monitor may say of a scene, and what it must say by when. docs/monitor.md states these times.
+// oracle knows what the monitor may say of a scene, and what it must say by when. doc.go states these times.
 type oracle struct {
 	scene
 	rounds []sighting
