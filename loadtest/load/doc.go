@@ -19,7 +19,8 @@
 //   - Records are numbered per producer and partition, and have a checksum (see stamp). An acknowledged record that is
 //     not read back counts as lost. Duplicated, reordered and corrupt records are counted too.
 //   - The offsets for -6 are compared with offsets that the brokers themselves returned before and after the request
-//     (see bounds.go). They are read once a second. The offset and its leader epoch must lie between the two.
+//     (see upstream/oracle). They are read once a second. The offset and its leader epoch must lie between the two.
+//     Responses during an election do not count as compared, and the partition is compared again afterwards.
 //
 // On an existing cluster, every write is taken from a budget first. demand.go plans the writes, and allowance.go divides
 // the rest of the budget among the turns of producers without a fixed rate. reuse.go plans a run that is long enough to
@@ -36,5 +37,5 @@
 // turn. If no occurrence of a cut has found an open connection, the last one waits 30 s for a connection.
 //
 // The harness uses tiergate from the outside, as users do. It starts the binary. Of the proxy's packages, it imports
-// only codec, upstream/login, config/loginconfig, upstream/lookup and the parsers in internal/input.
+// only codec, upstream/login, config/loginconfig, upstream/lookup, upstream/oracle and the parsers in internal/input.
 package load

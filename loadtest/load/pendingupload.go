@@ -18,6 +18,7 @@ import (
 	"tiergate/codec"
 	"tiergate/loadtest/report"
 	"tiergate/loadtest/rig/kafka"
+	"tiergate/upstream/oracle"
 )
 
 // pendingUploadJob runs clients that request one timestamp for every partition of a topic. Each client has its own
@@ -41,7 +42,7 @@ func (j *pendingUploadJob) prepare(context.Context) error {
 	}
 	operation := fmt.Sprintf("responses for %d partitions", n)
 	j.got = j.measure("", text, operation, "from sending a request until its response", closedLoop)
-	j.truth = newTruth(j.shared.spec.Tiered)
+	j.truth = newTruth()
 	for i := range j.spec.Clients {
 		delay := time.Duration(j.spec.Every) * time.Duration(i) / time.Duration(j.spec.Clients)
 		j.clients = append(j.clients, &offsetClient{job: j, gauge: j.got.meter.gauge(), delay: delay})
@@ -86,9 +87,12 @@ func (j *pendingUploadJob) snapshotAfter(ctx context.Context, shaken bool) error
 	if err != nil {
 		return err
 	}
-	states := make([]state, len(found))
+	states := make([]oracle.State, len(found))
 	for p, k := range found {
-		states[p] = state{k}
+		states[p] = oracle.State{
+			Local: oracle.Position(k.Local), Start: oracle.Position(k.Start), Tiered: oracle.Position(k.Tiered), Last: oracle.Position(k.Last),
+			RemoteStorage: j.shared.spec.Tiered,
+		}
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -104,6 +108,9 @@ func (j *pendingUploadJob) finish(ctx context.Context) error {
 	for range 2 { // Twice, because the latest snapshot may have begun without completing.
 		err = errors.Join(err, kafka.Poll(ctx, "the brokers' own state", j.snapshot))
 	}
+	if err == nil {
+		err = kafka.Poll(ctx, "a comparison after the last election", j.repeat)
+	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.got.add(j.truth.counts, j.truth.notes...)
@@ -114,6 +121,32 @@ func (j *pendingUploadJob) finish(ctx context.Context) error {
 		err = errors.New("no offset was compared")
 	}
 	return err
+}
+
+// repeat requests -6 once more if an election has prevented the last comparison of a partition. It fails until each
+// partition has one.
+func (j *pendingUploadJob) repeat(ctx context.Context) error {
+	if j.uncompared() == nil {
+		return nil
+	}
+	client := j.clients[0]
+	client.close() // A response from before the stop may be unread.
+	if err := client.exchange(ctx); err != nil {
+		return err
+	}
+	if err := j.snapshot(ctx); err != nil {
+		return err
+	}
+	return j.uncompared()
+}
+
+func (j *pendingUploadJob) uncompared() error {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if n := j.truth.toRepeat(); n > 0 {
+		return fmt.Errorf("%d partitions: %w", n, oracle.ErrRepeat)
+	}
+	return nil
 }
 
 func (j *pendingUploadJob) close(context.Context) {
@@ -247,7 +280,7 @@ func (a *offsetClient) received(c *offsetConn, frame []byte, now time.Time) erro
 			case p.Partition < 0 || int(p.Partition) >= len(list):
 				fail("a response has partition %d of %d", p.Partition, len(list))
 			case e == nil:
-				list[p.Partition].add(p.Offset, p.LeaderEpoch)
+				list[p.Partition].Add(oracle.Position{Offset: p.Offset, Epoch: p.LeaderEpoch})
 			case e.Retriable:
 				again = fmt.Errorf("partition %d: %w", p.Partition, e)
 			default:

@@ -190,7 +190,7 @@ func TestAWrongAnswerIsSeenEndToEnd(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	right := j.truth.states[0][1].pending(true)
+	right := j.truth.states[0][1].Pending()
 	if right <= 0 {
 		t.Fatalf("nothing is pending: %+v", j.truth.states[0])
 	}
@@ -225,7 +225,7 @@ func TestAWrongAnswerIsSeenEndToEnd(t *testing.T) {
 		!strings.Contains(notes, "a response has 0 partitions, want 2") {
 		t.Errorf("notes %s", notes)
 	}
-	j.truth = newTruth(true) // as if no response had been compared
+	j.truth = newTruth() // as if no response had been compared
 	if err := j.finish(t.Context()); err == nil {
 		t.Error("no offset was compared, and there is no error")
 	}
