@@ -26,6 +26,9 @@
 // # Which broker is the right one
 //
 // A node is dialed at the address in the map. If that fails, the broker list is read again, at most ten times a second.
+// A node that is down keeps its address until 20 broker lists have lacked it, or until another node has that address.
+// If all brokers move at once, the bootstrap servers lead to them again. The reader of __remote_log_metadata follows
+// after about twice upstream.metadata_refresh.
 //
 // The map may be stale, so a session that disagrees with the map only starts a check (nodeconn.go). The session requests
 // the broker list on its own connection, because a broker cannot be wrong about itself. Only if that list confirms the
@@ -38,5 +41,6 @@
 // enters the node map nor reaches its client. New sessions then go to the known brokers instead of the bootstrap servers.
 //
 // The other cluster takes over once the first one has stopped. The service client decides that with new connections to
-// the known brokers. If it has no broker list, as without a login, the responses to sessions decide.
+// the known brokers. If it has no broker list, as without a login, the responses to sessions decide. Meanwhile, the
+// connections of new clients can be closed for a few seconds.
 package upstream

@@ -27,6 +27,7 @@ contents:
   # The alerts link to docs/, and its pages link to each other and to the files after it.
   - {src: "docs/*", dst: /usr/share/doc/tiergate/docs/, file_info: {mode: 0644}}
   - {src: "*.md", dst: /usr/share/doc/tiergate/, file_info: {mode: 0644}}
+  - {src: "examples/*", dst: /usr/share/doc/tiergate/examples/, file_info: {mode: 0644}}
   - {src: "deploy/prepare/*", dst: /usr/share/doc/tiergate/deploy/prepare/, file_info: {mode: 0644}}
   - {src: "deploy/replication/*", dst: /usr/share/doc/tiergate/deploy/replication/, file_info: {mode: 0644}}
   - {src: "deploy/chart/examples/*", dst: /usr/share/doc/tiergate/deploy/chart/examples/, file_info: {mode: 0644}}

@@ -33,7 +33,7 @@ class VersionTest(unittest.TestCase):
     def test_this_checkout_is_above_the_releases(self) -> None:
         today = self.shell.run(f"cd {shlex.quote(str(ROOT))}; deploy/package/version $(deploy/package/describe)").strip()
         _, *released = re.findall(r"^## (\d+\.\S+)$", (ROOT / "CHANGELOG.md").read_text(), re.MULTILINE)
-        self.assertIn("1.0.0", released)
+        self.assertIn("1.4.0", released)
         self.assert_ascending([*reversed(released), today])
 
     def test_the_source_names_its_release_with_and_without_git(self) -> None:

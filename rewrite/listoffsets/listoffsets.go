@@ -17,7 +17,8 @@
 //	11  adds the timestamp -6
 //
 // A field that the client's version lacks gets the default that a broker assumes for that version. Version 0 returns
-// a list of offsets, and is never converted.
+// a list of offsets, and is never converted. Nor is a request whose timestamps all exist in its version. Without
+// TimeoutMs, the broker's own timeout for a search in remote storage applies.
 //
 // The package does no I/O and keeps no state.
 package listoffsets

@@ -62,6 +62,9 @@
 // topic's remote.storage.enable, the machine waits for that status. Last, if the leader epoch of a result is still
 // unknown, the machine searches for it with rounds of OffsetForLeaderEpoch (see epochs.go).
 //
+// Each lookup has the client's id, replica id, isolation level and leader epoch, so that the broker applies the
+// client's ACLs and quotas. The response has the longest throttle time of the lookups.
+//
 // # Two lookups first
 //
 // If -5 returns an offset, then -5 and -1 decide the result without the log start in two cases:
@@ -184,6 +187,8 @@
 // runs a second, inner machine that derives -5 from the topic __remote_log_metadata (see older.go). A client's
 // request for -5 needs only that second machine. The derived -5 differs from the native one in two ways: it returns
 // OFFSET_NOT_AVAILABLE whenever -1 does, and it is not limited to the offsets that the client may read.
+//
+// A request for -5 then costs 6 lookups in 2 round trips, and one for -6 up to 10 lookups in 4 round trips.
 //
 // The derived -5 is what a leader has just after RemoteLogManager.findHighestRemoteOffset, which runs with its first
 // copy task. In four cases, a broker of Kafka 3.9 or later would return something else:

@@ -108,7 +108,7 @@ func (b *bench) startBrokers(ctx context.Context) {
 	must(b.t, producer.Flush(ctx))
 }
 
-// grant gives the service client what docs/operations.md asks for; revoke takes it away.
+// grant gives the service client what docs/security.md asks for; revoke takes it away.
 func (b *bench) grant(ctx context.Context) error {
 	return security.Allow(ctx, b.cluster, serviceUser, "*", kadm.OpDescribeConfigs)
 }

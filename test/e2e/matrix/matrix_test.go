@@ -61,7 +61,7 @@ func TestMatrix(t *testing.T) {
 					must(t, save(earlier, r.cells, "matrix", r.text(versions()))) // now, in case that the run is cut short
 				})
 			}
-			t.Run("requesting.md", s.testRequestingPage)
+			t.Run("clients.md", s.testRequestingPage)
 			if t.Failed() {
 				t.Logf("--- errors in the broker's log\n%s", s.brokerErrors())
 			}

@@ -22,7 +22,7 @@ import (
 	"tiergate/test/kit/stand"
 )
 
-// manualPage is the text of docs/requesting.md.
+// manualPage is the text of docs/clients.md.
 type manualPage string
 
 // section returns the text below a heading.
@@ -46,7 +46,20 @@ func (p manualPage) block(t *testing.T, heading, language string) string {
 	return match[1]
 }
 
-// example is a program of the page.
+// linked returns a file of the directory examples to which the page links.
+func (p manualPage) linked(t *testing.T, name string) string {
+	t.Helper()
+	if !strings.Contains(string(p), "(../examples/"+name+")") {
+		t.Fatalf("the page has no link to %s", name)
+	}
+	root, err := kafka.Repository()
+	must(t, err)
+	source, err := os.ReadFile(filepath.Join(root, "examples", name))
+	must(t, err)
+	return string(source)
+}
+
+// example is a program that the page shows or links to.
 type example struct {
 	client, version string // Without a version, the client's first release runs.
 	file, source    string
@@ -58,19 +71,19 @@ type example struct {
 func (p manualPage) examples(t *testing.T) []example {
 	t.Helper()
 	const librdkafka, kafkaText = "API version not supported", "The version of API is not supported"
-	output, java := p.block(t, "Start the proxy", "text"), p.block(t, "Java", "java")
+	output, java := p.block(t, "Request -6", "text"), p.block(t, "Java", "java")
 	olderJava := strings.Replace(java, "earliestPendingUpload()", "forTimestamp(-6)", 1)
 	// Without the comparison, KafkaJS prints the end of the empty partition, as the page warns.
-	kafkaJS := p.block(t, "KafkaJS", "js")
+	kafkaJS := p.linked(t, "kafkajs.mjs")
 	withoutComparison := strings.Replace(kafkaJS, "BigInt(offset) >= BigInt(end)", "offset === '-1'", 1)
 	const reading = "Read the pending records"
 	return []example{
 		{"kafka-clients", "", "PendingUpload.java", java, output, ""},
 		{"kafka-clients", kafka.Kafka39, "PendingUpload.java", olderJava, output, kafkaText},
 		{"confluent-kafka", "", "pending_upload.py", p.block(t, "Python", "python"), output, librdkafka},
-		{"github.com/twmb/franz-go", "", "main.go", p.block(t, "franz-go", "go"), output, ""},
-		{"github.com/IBM/sarama", "", "main.go", p.block(t, "Sarama", "go"), output, kafkaText},
-		{"github.com/segmentio/kafka-go", "", "main.go", p.block(t, "kafka-go", "go"), output, "Unsupported Version"},
+		{"github.com/twmb/franz-go", "", "main.go", p.linked(t, "franz-go.go"), output, ""},
+		{"github.com/IBM/sarama", "", "main.go", p.linked(t, "sarama.go"), output, kafkaText},
+		{"github.com/segmentio/kafka-go", "", "main.go", p.linked(t, "kafka-go.go"), output, "Unsupported Version"},
 		{"kafkajs", "", "pending-upload.mjs", kafkaJS, output, kafkaText},
 		{"kafkajs", "", "trap.mjs", withoutComparison, strings.Replace(output, "no offset", "0", 1), kafkaText},
 		{"kcat", "", "example.sh", p.block(t, "kcat", "sh"), p.block(t, "kcat", "text"), librdkafka},
@@ -128,16 +141,16 @@ func TestRequestingPageOnOlderBrokers(t *testing.T) {
 	}
 }
 
-// testRequestingPage runs the programs of docs/requesting.md. Only the addresses, the topic and the offset are
+// testRequestingPage runs the programs of docs/clients.md. Only the addresses, the topic and the offset are
 // replaced. It adds a partition to the tiered topic, so it must run after the other clients.
 func (s *rig) testRequestingPage(t *testing.T) {
 	root, err := kafka.Repository()
 	must(t, err)
-	text, err := os.ReadFile(filepath.Join(root, "docs", "requesting.md"))
+	text, err := os.ReadFile(filepath.Join(root, "docs", "clients.md"))
 	must(t, err)
 	page := manualPage(text)
 	s.addEmptyPartition(t)
-	proxy, broker := s.serve(t, page.block(t, "Start the proxy", "sh")), s.cluster.Node(nodeID)
+	proxy, broker := s.serve(t, page.block(t, "Request -6", "sh")), s.cluster.Node(nodeID)
 
 	for _, e := range page.examples(t) {
 		t.Run(strings.TrimSpace(e.client+" "+e.version)+" "+e.file, func(t *testing.T) {
