@@ -36,7 +36,7 @@ func (c *FollowerCmd) Help() string {
 		`It starts brokers with tiered storage, and needs Java 17, Maven and 15 GiB of disk.
 
 --only rebuild compares "tiergate prepare" and "tiergate rebuild" with no proxy and with Kafka's own KIP-1023, on Kafka 4.4 by default. ` +
-		`Each broker gets a network namespace, so it needs Linux, root, iproute2, nft and 25 GiB of disk. docs/prepare.md explains its table.
+		`Each broker gets a network namespace, so it needs Linux, root, iproute2, nft and 25 GiB of disk. docs/performance.md explains its table.
 
 Examples:
 

@@ -11,6 +11,35 @@ import (
 // PrepareCmd is `tiergate prepare`.
 type PrepareCmd struct{ prepare.Options }
 
+// sharedReasons lists, for --help, the reasons against a skip that both prepare and rebuild report.
+const sharedReasons = `    in_sync                  the replica is in the ISR already
+    not_tiered               the topic has no remote storage
+    not_chosen               --topic or --exclude-topic leaves the topic out
+    nothing_to_skip          no uploaded record would be copied, or no record
+                             is pending
+    no_upload_known          the leader knows of no upload, which is normal for
+                             up to 30 s after its start
+    small_saving             it saves less than --min-saving, or the replica has
+                             records and is less than a segment behind
+    large_local_log          it would delete over four times what it saves
+    unclean_election         the topic allows unclean elections
+    full_local_retention     the topic's local retention equals its retention
+    copy_disabled            the topic has remote.log.copy.disable=true
+    epoch_boundary           a leader epoch begins at the pending offset; try
+                             again after the next upload
+    aborted_transaction      an aborted transaction spans the start; try again
+                             after the next upload
+    lagging_replica          another replica is down, or ends below the start
+    metadata_at_risk         __remote_log_metadata has one replica, no leader,
+                             or no in-sync replica on another broker
+    other_metadata_manager   see --trust-metadata-manager
+    denied                   DESCRIBE or READ on the topic is missing
+    config_denied            DESCRIBE_CONFIGS on the topic is missing
+    metadata_denied          DESCRIBE on __remote_log_metadata is missing, or
+                             READ for prepare
+    unknown                  the leader's offsets or the config were not read
+    failed, timeout          a request failed, was throttled or took too long`
+
 // Help returns the text for --help.
 func (c *PrepareCmd) Help() string {
 	return `Run it as the broker's user, before the broker copies replicas. It writes a small directory for each replica that the ` +
@@ -21,8 +50,23 @@ For a stopped broker, it also checks whether a start would lose a partition, and
 		`With --plan the broker runs: tiergate says when you may execute the reassignment, and ends when the new replicas are in sync ` +
 		`and verified.
 
-A partition that cannot be prepared safely is left to Kafka, with its reason. A prepared replica reads older records from remote ` +
-		`storage. docs/prepare.md has the rules, docs/restore.md the steps for --restore, and docs/commands.md the keys of --json.
+A prepared replica reads older records from remote storage. docs/skipping.md says what that gives up. ` +
+		`docs/prepare.md has the steps, docs/restore.md those for --restore, and docs/commands.md the keys of --json.
+
+A replica that does not skip is left to Kafka, which copies it as usual. The output says why, and --json has one of these reasons:
+
+` + sharedReasons + `
+    leader_damaged           the leader lacks leader epochs; repair it first
+    not_in_remote_storage    the leader reports uploads that are not there
+    diverged_segment         a remote segment has records that an election lost
+    metadata_unread          __remote_log_metadata was not read within 2 minutes
+                             and half of what was left of --timeout
+    kept_local               --keep-local keeps all that could be skipped
+    no_leader                the partition has no leader
+    eligible_leader          --replace: Kafka may still elect this replica
+    has_folder               --plan: the broker has the partition's directory
+    log_dir_refused          --plan: the broker did not accept the log directory
+    not_written              the run ended before the directory was written
 
 Examples:
 
@@ -37,8 +81,10 @@ Exit codes:
 
     0   the broker may start, after --checked in the printed order;
         with --plan: the replicas are in sync and verified
-    1   it failed; each partition directory is whole or absent
+    1   it failed; each partition directory is whole or absent, and another
+        run does the rest
     2   a start could lose a partition, a replica is not checked or verified,
+        the cluster knows none of the topics on a controller's disk,
         --timeout is over, or a dry run lacks numbers
     3   stopped by a signal
     64  invalid command line`

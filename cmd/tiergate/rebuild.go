@@ -23,8 +23,37 @@ tiergate uses nftables to redirect the broker's connections to other brokers thr
 
 A replica skips only if Kafka would build it from remote storage anyway, because its leader has deleted local segments. ` +
 		`For a replica that is copying already, the command prints how to use tiergate prepare. ` +
-		`Topics with unclean elections never skip, nor do those whose local retention equals their retention. A replica that has skipped reads older records from remote storage when it leads. ` +
+		`A replica that has skipped reads older records from remote storage when it leads. ` +
 		`docs/skipping.md has the rules, docs/rebuild.md the risks that remain, and docs/commands.md the keys of --json.
+
+A replica that does not skip is left to Kafka, which copies it as usual. The output says why, and --json has one of these reasons. ` +
+		`The proxy between the brokers uses the same names for its outcomes.
+
+` + sharedReasons + `
+    no_safe_start            an aborted transaction spans the leader's local
+                             start too; do not let the replica lead until
+                             tiergate replicas --read shows it as intact
+    not_built                the follower did not start at the pending offset
+                             in time
+    segment_overlap          it twice started above the offset that was checked
+    broker_error             the leader refused a request, which is repeated
+    copying                  the leader's disk has all that the replica lacks
+    remote_storage_unproven  the broker has not delivered the remote records of
+                             the first replica that skipped
+    no_progress              the skip made no progress
+    offline                  the replica's log directory has failed
+    only_replica             no other replica is in sync
+    not_seen                 the broker did not fetch it through tiergate
+
+A replica that could not be verified is in doubt. It has a state of tiergate replicas, or one of these:
+
+    lost             the broker had the only copy, and has started without it
+    offline          the replica's log directory has failed
+    unreadable       the broker fails to read the replica's remote records
+    not_read         the broker delivered none of them in three tries
+    moving           the run ended while the replica was skipping
+    no_epochs, unchecked_start
+                     the run ended while the replica was kept out of the ISR
 
 Examples:
 
@@ -39,7 +68,8 @@ Exit codes:
 
     0   all replicas are in sync and verified, or a dry run is complete
     1   something is missing and nothing was changed, or the run failed
-    2   a replica is in doubt, --timeout is over, or a plan is incomplete
+    2   a replica is in doubt, or --timeout is over; in a dry run: some bytes
+        are unknown, or a replica is offline or would be lost
     3   stopped before all were in sync; no replica is in doubt
     64  invalid command line`
 }
