@@ -105,7 +105,7 @@ func TestDocumentationHasEveryKey(t *testing.T) {
 // Complete examples in the pages are valid, given the files that they name.
 func TestDocumentationExamples(t *testing.T) {
 	var page []byte
-	for _, name := range []string{"docs/configuration.md", "docs/follower.md", "docs/monitor.md"} {
+	for _, name := range []string{"docs/configuration.md", "docs/rebuild.md", "docs/monitor.md"} {
 		text, err := os.ReadFile("../" + name)
 		if err != nil {
 			t.Fatal(err)

@@ -35,6 +35,8 @@
 //
 // # Where a replica starts (rule.go, start.go, state.go)
 //
+// The mode requested serves -6 from a replica at ListOffsets versions 9 to 11, and the mode always also -4 from version 8 on.
+//
 // A follower gets X if Decide finds no harm in it, and otherwise the leader's own L. Decide checks one offset,
 // but the follower starts at the end of whichever segment it finds. So its first Fetch after the build is checked
 // too, and it is rewound if it began elsewhere.

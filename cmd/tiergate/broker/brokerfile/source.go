@@ -4,6 +4,10 @@
 // Package brokerfile reads the settings of the broker on this machine: its id, its log directories, and how it connects
 // to other brokers. They come from its server.properties, or from the variables of its container image, and mean what they
 // mean to that broker. If the broker runs, its process supplies the working directory, the -D options and the overrides.
+//
+// The running broker is the process that has locked the log directories. If their location depends on its overrides or its
+// working directory, it is found by its properties file instead. For that, it must run as tiergate's user, or as the user
+// or group that owns the file.
 package brokerfile
 
 import (
