@@ -13,8 +13,9 @@
 // TestDynamicQuorum has no pods. It replaces the disks of voters on machines, and does the steps that tiergate prints.
 // It is in the release tier, and TestNewDiskOfAVoter is its shortest case.
 //
-// TestScenes has the cases that an earlier release got wrong. TestTable has the combinations of layout, stop, new
-// volumes and start, and its first rows cover all pairs of their values. Only the night goes beyond those rows, unless it has -pairs.
+// TestScenes has the cases in which a wrong decision holds a pod for ever, or loses records. TestTable has the combinations of
+// layout, stop, new volumes and start, and its first rows cover all pairs of their values. Only the night goes beyond those rows,
+// unless it has -pairs.
 // CI has only two scenes.
 // `make suite-protect` runs everything. With `RUN=TestTable/0-new ARGS=-timed`, it times the rows with intact volumes.
 // This runs one scene, and then a table that can be interrupted and resumed:

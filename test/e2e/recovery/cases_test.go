@@ -21,7 +21,7 @@ func (tc testCase) String() string {
 
 var assignments = [][]int32{{2, 3, 4}, {3, 4, 2}, {4, 2, 3}, {2, 4, 3}, {3, 2, 4}, {4, 3, 2}}
 
-// knownLosses cost records or stopped a partition with an earlier release. Every layout begins with them.
+// knownLosses cost records or stop a partition if a rule of the restore is missing. Every layout begins with them.
 var knownLosses = []struct {
 	config   topicConfig
 	crossing crossing

@@ -153,7 +153,7 @@ func TestLatch(t *testing.T) {
 				op.followProcedure(mostRecordsFirst, []int32{wiped, rolledBack})
 				c.wantRecordsOfBoth(orders, remoteEnd)
 			})
-			// With the release 1.0.0, the follower lost its leader epochs, and deleted every record when it led.
+			// A restored follower of a short leader loses its leader epochs, and deletes every record when it leads.
 			t.Run("the command runs only on the follower", func(t *testing.T) {
 				op := begin(t)
 				// Kafka must exit, and not merely take the latched disk offline.

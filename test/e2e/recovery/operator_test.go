@@ -43,7 +43,7 @@ type procedure func(a, b result) int
 
 func mostRecordsFirst(a, b result) int { return cmp.Compare(b.mayHave(), a.mayHave()) }
 
-// byStartOrder is the procedure of the release 1.0.0.
+// byStartOrder is the procedure for pods, in which the lowest start order goes first.
 func byStartOrder(a, b result) int { return cmp.Compare(a.StartOrder, b.StartOrder) }
 
 // awaitsLeader reports whether the broker is held back until another one has started.

@@ -79,6 +79,14 @@
 // If the later leader is down too, and its uploads have replaced the tail, the crashed broker's log counts as a short one.
 // It is restored, the tail is reported, and the old directory is kept.
 //
+// # What the output counts
+//
+// The records that a broker has beyond remote storage are summed over its partitions. If a partition has no remote segment,
+// all its offsets count. If a log could not be compared, the broker may have most.
+//
+// The records that a start drops include aborted ones, but no markers of transactions. Only logs that were compared with the
+// next leader's log count. The others are reported as not compared.
+//
 // # A healthy cluster always starts
 //
 // When a whole cluster starts, partitions have no leader, and the metadata of remote segments cannot be read yet. Outside

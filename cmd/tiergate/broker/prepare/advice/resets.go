@@ -13,6 +13,23 @@ import (
 	"tiergate/internal/output"
 )
 
+// A printed reset skips no record, but it can make a group read records again. recovery.History.Resume chooses the offset by
+// the leader epoch in the group's commit, and this file puts that choice into words:
+//
+//   - If the partition has only lost its last records, and has had no election since its last upload, the group goes to the
+//     new end.
+//   - If the group has read records that the leader after an unclean election lacked, it goes to where the histories part.
+//   - If the restored log lacks the committed epoch, as after an early start or an election since the last upload, the group
+//     goes to the log start.
+//   - A commit without an epoch goes to the log start if it is beyond the new end, or may belong to a lost history that
+//     earlier uploads or the local log show.
+//   - With --accept-loss, another history may lead, so the group goes to the log start.
+//
+// For example, a group has committed offset 1200 in epoch 0. A wiped broker then starts early, and takes 900 records in
+// epoch 2. After a restore of those records, the reset goes to offset 0.
+//
+// A shorter reset is named only if the earlier uploads were read within 30 seconds, and show no trace of another history.
+
 // resetKind says why a group is reset to its offset. The steps have this order.
 type resetKind int
 
