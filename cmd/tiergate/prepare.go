@@ -40,6 +40,58 @@ const sharedReasons = `    in_sync                  the replica is in the ISR al
     unknown                  the leader's offsets or the config were not read
     failed, timeout          a request failed, was throttled or took too long`
 
+// restoreReasons lists, for --help, why a partition is not restored or holds the broker back.
+const restoreReasons = `If a partition is not restored, or holds the broker back, --json has one of the following reasons. ` +
+	`These are about the remote log:
+
+    not_requested            --restore is missing
+    not_chosen               --topic or --exclude-topic leaves the partition out
+    metadata_offline         its partition of __remote_log_metadata has no
+                             leader; start a broker that has it, never a wiped
+                             one
+    metadata_stalled         that partition has a new leader and too few in-sync
+                             replicas; lower its min.insync.replicas as printed,
+                             and restart its leader
+    metadata_denied          READ on __remote_log_metadata is missing
+    metadata_missing         that topic does not exist, or DESCRIBE is missing
+    unknown, not_written     a lookup failed, or the run ended early; run again
+    unreadable_record        the metadata has an unknown format; use a newer
+                             tiergate
+
+After these, only a broker's disk can bring the partition back:
+
+    metadata_truncated       retention has deleted the start of the metadata
+    gap                      no segment has some of the offsets
+    ambiguous_history        segments from before and after an unclean election
+                             cannot be told apart
+    no_segment, not_tiered   nothing of the partition is in remote storage
+    other_metadata_manager   the broker does not use Kafka's metadata manager
+    too_many_segments        the partition has over 500,000 segments
+
+These are about the replicas, and the output has the steps:
+
+    diverged                 the local log has another history
+    epochs_missing           the local log lacks the first leader epochs
+    unreadable_log           it is unknown how Kafka will load the local log
+    longer_replica           a running replica has more records
+    short_replica            a running replica lacks records, and Kafka may
+                             elect it or truncate it
+    diverged_replica         a running replica has other records, which may be
+                             committed, at offsets that remote storage lacks
+    unchecked_replica        a stopped broker has a replica, and is not listed
+                             in --checked
+    leader_stopped           Kafka cannot elect this broker, and the last leader
+                             is stopped
+    unknown_replica          a running broker did not say what it has; wait
+                             until it has started, or grant READ
+    unclean_election         the topic allows unclean elections, so the first
+                             broker to start would lead
+    leader_behind            the leader lacks the last records of the local log;
+                             see docs/early-start.md
+
+A log in not_compared has the reason unreadable_log, epochs_missing, unknown_replica or not_chosen. ` +
+	`If its partition has no leader and --accept-loss names it, the reason is loss_accepted.`
+
 // Help returns the text for --help.
 func (c *PrepareCmd) Help() string {
 	return `Run it as the broker's user, before the broker copies replicas. It writes a small directory for each replica that the ` +
@@ -67,6 +119,8 @@ A replica that does not skip is left to Kafka, which copies it as usual. The out
     has_folder               --plan: the broker has the partition's directory
     log_dir_refused          --plan: the broker did not accept the log directory
     not_written              the run ended before the directory was written
+
+` + restoreReasons + `
 
 Examples:
 
