@@ -21,9 +21,9 @@ import (
 	"testing"
 )
 
-var update = flag.Bool("update", false, "write docs/dependencies.md")
+var update = flag.Bool("update", false, "write DEPENDENCIES.md")
 
-const dependenciesPage = "docs/dependencies.md"
+const dependenciesPage = "DEPENDENCIES.md"
 
 // released are the binaries of `make dist`, and platforms what it builds them for.
 func released() []string  { return []string{"tiergate", "tiergate-loadtest"} }
@@ -31,7 +31,7 @@ func platforms() []string { return []string{"linux/amd64", "linux/arm64", "darwi
 
 // allowedLicences are those that a static binary under Apache-2.0 may be distributed with.
 // MPL-2.0 is among them because it covers only its own files, which are linked unchanged;
-// docs/dependencies.md says where their source is.
+// DEPENDENCIES.md says where their source is.
 func allowedLicences() []string {
 	return []string{"Apache-2.0", "BSD-2-Clause", "BSD-3-Clause", "ISC", "MIT", "MPL-2.0"}
 }
