@@ -22,6 +22,7 @@ import (
 	"tiergate/loadtest/rig/tierlog"
 	"tiergate/proxy/replica"
 	"tiergate/test/kit/fixture"
+	"tiergate/upstream/monitor/overdue"
 )
 
 var update = flag.Bool("update", false, "write docs/metrics.md, deploy/monitoring/metrics.txt and testdata/manual")
@@ -36,7 +37,9 @@ const (
 // scrapeAll returns the /metrics page of a tiergate that uses every feature that has metrics.
 func scrapeAll(t *testing.T) string {
 	t.Helper()
-	cluster := startSim(t, sim.Options{Version: sim.Kafka41, Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled})
+	topics := sim.SampleTopics()
+	topics[0].Configs = map[string]string{"remote.copy.lag.ms": "0", "remote.copy.lag.bytes": "0"} // as Kafka 4.4 shows them
+	cluster := startSim(t, sim.Options{Version: sim.Kafka41, Topics: topics, SystemRemoteStorage: codec.RemoteStorageEnabled})
 	if err := cluster.StartCopy("clicks", 0, time.Hour); err != nil {
 		t.Fatal(err)
 	}
@@ -46,7 +49,7 @@ monitor: {interval: 1s}`)
 	fixture.Await(t, "offsets of the monitor", func() bool {
 		page = p.get(t, "/metrics")
 		return strings.Contains(page, "\ntiergate_monitor_oldest_pending_age_seconds{") && strings.Contains(page, `cause="copy_hangs"`) &&
-			strings.Contains(page, "\ntiergate_monitor_topics_hidden ")
+			strings.Contains(page, "\ntiergate_monitor_topics_hidden ") && strings.Contains(page, "\ntiergate_monitor_copy_lag_seconds{")
 	})
 	holdBack(t, cluster, at(0))
 	fixture.Await(t, "a replica that is held back", func() bool {
@@ -93,74 +96,126 @@ var labelPair = regexp.MustCompile(`([a-z_]+)="([^"]*)"`)
 
 // openLabels have values that depend on the configuration, the traffic or the build. The series
 // of all other labels exist from the start, so a page has all their values.
-var openLabels = []string{"api", "error", "file", "goversion", "listener", "node", "partition", "replica", "revision", "topic", "use", "version"}
-
-// labelsCell lists labels, with the values of those that are not open.
-func labelsCell(labels map[string]map[string]bool) string {
-	var cell []string
-	for _, name := range slices.Sorted(maps.Keys(labels)) {
-		switch {
-		case name == "le":
-		case slices.Contains(openLabels, name):
-			cell = append(cell, "`"+name+"`")
-		default:
-			cell = append(cell, "`"+name+"`: "+strings.Join(slices.Sorted(maps.Keys(labels[name])), ", "))
-		}
-	}
-	return strings.Join(cell, "; ")
+var openLabels = []string{
+	"api", "dir", "error", "file", "goversion", "leader", "listener", "node", "partition", "replica", "revision", "topic", "use", "version",
 }
 
-// metricsTable is the table of all metrics of tiergate's own on a page. Those of the upload
-// monitor are described by hand.
-func metricsTable(page string) string {
-	type metric struct {
-		kind, help string
-		labels     map[string]map[string]bool // values by name
-	}
-	all := map[string]*metric{}
-	family := ""
+// metric is what a page of /metrics shows of one metric.
+type metric struct {
+	name, kind, help string
+	// labels has the values of each label.
+	labels map[string]map[string]bool
+}
+
+// metricsOf returns tiergate's own metrics on a page, in the order of their names.
+func metricsOf(page string) []*metric {
+	var all []*metric
 	for line := range strings.Lines(page) {
 		line = strings.TrimSpace(line)
 		if help, ok := strings.CutPrefix(line, "# HELP "); ok {
 			name, text, _ := strings.Cut(help, " ")
-			family, all[name] = name, &metric{help: text, labels: map[string]map[string]bool{}}
-		} else if kind, ok := strings.CutPrefix(line, "# TYPE "+family+" "); ok {
-			all[family].kind = kind
-		} else if m := all[family]; m != nil {
-			for _, label := range labelPair.FindAllStringSubmatch(line, -1) {
-				if m.labels[label[1]] == nil {
-					m.labels[label[1]] = map[string]bool{}
-				}
-				m.labels[label[1]][label[2]] = true
-			}
-		}
-	}
-	var table strings.Builder
-	table.WriteString("| metric | type | labels | meaning |\n|---|---|---|---|\n")
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		if !strings.HasPrefix(name, "tiergate_") || strings.HasPrefix(name, "tiergate_monitor_") {
+			all = append(all, &metric{name: name, help: text, labels: map[string]map[string]bool{}})
 			continue
 		}
-		m := all[name]
-		if name == "tiergate_replicas_held_back" { // it has series only for replicas that are held back
-			for reason := replica.NoEpochs; reason.HeldBack(); reason++ {
-				m.labels["reason"][reason.String()] = true
-			}
+		m := all[len(all)-1]
+		if kind, ok := strings.CutPrefix(line, "# TYPE "+m.name+" "); ok {
+			m.kind = kind
 		}
-		fmt.Fprintf(&table, "| `%s` | %s | %s | %s |\n", name, m.kind, labelsCell(m.labels), m.help)
+		for _, label := range labelPair.FindAllStringSubmatch(line, -1) {
+			if m.labels[label[1]] == nil {
+				m.labels[label[1]] = map[string]bool{}
+			}
+			m.labels[label[1]][label[2]] = true
+		}
+		delete(m.labels, "le")
 	}
-	return table.String()
+	return slices.DeleteFunc(all, func(m *metric) bool { return !strings.HasPrefix(m.name, "tiergate_") })
 }
 
-// The table in the documentation is that of the metrics that a process shows.
+// table names the table of the manual that has the metric.
+func (m *metric) table() string {
+	switch {
+	case strings.HasPrefix(m.name, "tiergate_upstream_"):
+		return "upstream"
+	case !strings.HasPrefix(m.name, "tiergate_monitor_"):
+		return "proxy"
+	case m.labels["partition"] != nil:
+		return "partitions"
+	case m.labels["topic"] != nil:
+		return "topics"
+	}
+	return "monitor"
+}
+
+// values returns all values of a label that is not open. Some have a series only while something is wrong.
+func (m *metric) values(label string) []string {
+	var values []string
+	switch {
+	case label == "cause":
+		for _, cause := range overdue.Causes() {
+			values = append(values, string(cause))
+		}
+	case m.name == "tiergate_replicas_held_back":
+		for reason := replica.NoEpochs; reason.HeldBack(); reason++ {
+			values = append(values, reason.String())
+		}
+	default:
+		values = slices.Collect(maps.Keys(m.labels[label]))
+	}
+	slices.Sort(values)
+	return values
+}
+
+func (m *metric) row() string {
+	name, meaning := m.name, m.help
+	if m.kind == "histogram" {
+		meaning = "Histogram. " + meaning
+	}
+	labels := slices.Sorted(maps.Keys(m.labels))
+	if len(labels) > 0 {
+		name += "{" + strings.Join(labels, ",") + "}"
+	}
+	for _, label := range labels {
+		if !slices.Contains(openLabels, label) {
+			meaning += fmt.Sprintf(" `%s`: %s.", label, strings.Join(m.values(label), ", "))
+		}
+	}
+	return fmt.Sprintf("| `%s` | %s |\n", name, meaning)
+}
+
+// metricsTable finds a mark that names a table, and the table after it.
+var metricsTable = regexp.MustCompile(`(?m)^<!-- metrics: (\w+) -->\n(\|.*\n)*`)
+
+// withMetrics writes the metrics of a page of /metrics into the tables of the manual.
+func withMetrics(t *testing.T, doc, page string) string {
+	t.Helper()
+	rows := map[string]string{}
+	for _, m := range metricsOf(page) {
+		rows[m.table()] += m.row()
+		if (m.kind == "counter") != strings.HasSuffix(m.name, "_total") {
+			t.Errorf("%s is a %s: the manual says that the counters are those that end in _total", m.name, m.kind)
+		}
+	}
+	doc = metricsTable.ReplaceAllStringFunc(doc, func(old string) string {
+		name := metricsTable.FindStringSubmatch(old)[1]
+		table := "<!-- metrics: " + name + " -->\n| Metric | Meaning |\n|---|---|\n" + rows[name]
+		delete(rows, name)
+		return table
+	})
+	for name := range rows {
+		t.Errorf("%s has no mark for the table %q", metricsDoc, name)
+	}
+	return doc
+}
+
+// The tables in the manual are those of the metrics that a process shows.
 func TestMetricsPage(t *testing.T) {
 	page := scrapeAll(t)
 	doc, err := os.ReadFile(metricsDoc)
 	if err != nil {
 		t.Fatal(err)
 	}
-	before, _, found := strings.Cut(string(doc), "| metric | type |")
-	want := before + metricsTable(page)
+	want := withMetrics(t, string(doc), page)
 	if *update {
 		if err := os.WriteFile(metricsDoc, []byte(want), 0o644); err != nil {
 			t.Fatal(err)
@@ -170,14 +225,14 @@ func TestMetricsPage(t *testing.T) {
 		}
 		return
 	}
-	if !found || string(doc) != want {
+	if string(doc) != want {
 		t.Errorf("%s is\n%s\nwant (go test ./cmd/tiergate -run TestMetricsPage -update writes it)\n%s", metricsDoc, doc, want)
 	}
 	scraped, err := os.ReadFile(scrapedPage)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, want := metricsTable(string(scraped)), metricsTable(page); got != want {
+	if got := withMetrics(t, string(doc), string(scraped)); got != want {
 		t.Errorf("%s has the metrics\n%s\nwant (go test ./cmd/tiergate -run TestMetricsPage -update writes it)\n%s", scrapedPage, got, want)
 	}
 }

@@ -79,7 +79,8 @@ func newMetrics(opts *Options, requests prometheus.Counter, last func() *Round) 
 
 		localStart: desc("local_log_start_offset", "First offset on the disk of the leader (-4).", one...),
 		stalled: desc("upload_stalled_seconds",
-			"Time for which records were appended while the first pending record stayed the same.", one...),
+			"Time for which records were appended while the first pending record stayed the same. "+
+				"It does not depend on the producers' clocks.", one...),
 		overdue: desc("upload_overdue_seconds",
 			"Time for which the oldest closed segment has certainly been due for upload; "+
 				"0 if no segment is due, or if the backlog falls. Absent if the state is unknown.", one...),
@@ -88,14 +89,15 @@ func newMetrics(opts *Options, requests prometheus.Counter, last func() *Round) 
 			"A partition is overdue once a closed segment has been due for more than monitor.overdue_after.", "state"),
 		copyDisabled: desc("copy_disabled", "1 if the topic has remote.log.copy.disable, otherwise 0.", "topic"),
 		replicas: desc("replicas", "Replicas of the monitored topics, by state. "+
-			"A damaged replica would delete remote data as leader.", "state"),
+			"A damaged replica would delete remote data as leader. A damaged or suspect replica keeps its state while its broker is down.", "state"),
 		hidden: desc("topics_hidden",
 			"Topics that are not monitored because the service client may not describe them. Absent if that is not known."),
 
 		localBytes:   desc("local_bytes", "Size of the log on the disk of the leader.", one...),
 		pendingBytes: desc("pending_bytes", "Estimate of the bytes that are not in remote storage yet.", one...),
 		kept: desc("local_retention_overdue_seconds",
-			"Time for which an uploaded segment has stayed on the disk of the leader beyond local.retention.ms.", one...),
+			"Time for which an uploaded segment has stayed on the disk of the leader beyond local.retention.ms. "+
+				"It begins again after a restart or a leader change, and ignores local.retention.bytes.", one...),
 		topicLocalBytes: desc("topic_local_bytes",
 			"Size of the topic's logs on the disks of their leaders. Absent unless all partitions are known.", "topic"),
 		topicPendingBytes: desc("topic_pending_bytes",
@@ -111,7 +113,8 @@ func newMetrics(opts *Options, requests prometheus.Counter, last func() *Round) 
 			"Records of the topic that are not in remote storage yet. Absent unless all partitions are known.", "topic"),
 		topicAge:     desc("topic_oldest_pending_age_seconds", "Highest known oldest_pending_age_seconds of the topic's partitions.", "topic"),
 		topicStalled: desc("topic_upload_stalled_seconds", "Highest known upload_stalled_seconds of the topic's partitions.", "topic"),
-		topicOverdue: desc("topic_upload_overdue_seconds", "Highest known upload_overdue_seconds of the topic's partitions.", "topic"),
+		topicOverdue: desc("topic_upload_overdue_seconds", "Highest known upload_overdue_seconds of the topic's partitions. "+
+			"Absent if one partition is unknown and none is overdue.", "topic"),
 
 		lateInfo: desc("overdue_partition_info",
 			"1 for each overdue partition. The cause is empty if it is not known.", "topic", "partition", "leader", "cause"),
