@@ -7,8 +7,11 @@
 // faults. All faults of a file are reported at once, each with its position, field, value and
 // the accepted form. One error causes one line: its consequences are not reported.
 //
-// docs/configuration.md lists every key with unit, default and reason. A test compares it
-// with the types here.
+// The comment of each field is the manual of its key. Its first paragraph goes into the tables of
+// docs/configuration.md, and all of it into docs/tiergate.example.yaml. A key without a default has an example after
+// "e.g." on the field's line. `go test ./config -run TestReference -update` writes both files.
+//
+// An optional block is nil if the file lacks it. A key that takes several files or directories is read with File.Names.
 package config
 
 import (
@@ -26,10 +29,11 @@ import (
 // Config is a whole configuration. Parse and Load check it, and nothing changes it
 // afterwards, so any goroutine can read it.
 type Config struct {
-	// Cluster is the cluster of a file that has its keys at the top level.
+	// Cluster is the cluster of a file that has its keys at the top level. It is unused if the file has Clusters.
 	Cluster
-	// Clusters are those of a file that lists several. Cluster is unused then.
-	Clusters []NamedCluster `yaml:"clusters"`
+	// Clusters lists several clusters for one process. Each element has a unique `name`, and the keys of one cluster.
+	// Only `limits`, `log`, `admin` and `runtime` stay at the top level.
+	Clusters []NamedCluster `yaml:"clusters"` // e.g. [{name: orders, upstream: {bootstrap_servers: ["orders-0:9092"]}, monitor: {}}]
 	Limits   Limits         `yaml:"limits"`
 	Log      Log            `yaml:"log"`
 	Admin    Admin          `yaml:"admin"`
@@ -53,16 +57,31 @@ func (c *Config) All() []NamedCluster {
 
 // Cluster is one Kafka cluster and its listeners.
 type Cluster struct {
-	Upstream              Upstream              `yaml:"upstream"`
-	Listeners             []Listener            `yaml:"listeners"`
+	Upstream Upstream `yaml:"upstream"`
+	// Listeners are the ports on which tiergate accepts clients. A cluster needs a listener or a monitor.
+	Listeners []Listener `yaml:"listeners"`
+	// EarliestPendingUpload says for which brokers tiergate serves -6 itself. `auto` does so for Kafka 3.6 to 4.1, and
+	// `off` for none. `always` includes later brokers, for tests. `metadata_topic` is like `auto`, but reads
+	// `__remote_log_metadata` for Kafka 3.6 to 3.8 before a request needs it, so the first requests need not wait.
+	//
+	// tiergate detects the version on each connection. With `off`, ListOffsets passes through unchanged. Unless
+	// `replica_bootstrap` is `always`, tiergate then neither lets replicas skip nor keeps them out of the ISR.
 	EarliestPendingUpload rewrite.PendingUpload `yaml:"earliest_pending_upload"`
-	// AnyListOffsetsVersion serves -6 at every version of ListOffsets from 1 on. Brokers serve it only from version 11 on.
-	AnyListOffsetsVersion bool                     `yaml:"any_list_offsets_version"`
-	ReplicaBootstrap      rewrite.ReplicaBootstrap `yaml:"replica_bootstrap"`
-	// TrustMetadataManager lets replicas skip although the cluster has another metadata manager, whose data tiergate cannot check.
+	// AnyListOffsetsVersion serves -6 at every version of ListOffsets from 1 on, so that kcat, librdkafka and Sarama
+	// can request it.
+	//
+	// No broker does that: brokers serve it only from version 11 on.
+	AnyListOffsetsVersion bool `yaml:"any_list_offsets_version"`
+	// ReplicaBootstrap says which followers skip the uploaded records, if tiergate runs between the brokers. The values
+	// are `requested` (those that request -6 themselves), `always` and `off`.
+	ReplicaBootstrap rewrite.ReplicaBootstrap `yaml:"replica_bootstrap"`
+	// TrustMetadataManager lets followers skip although the cluster has another metadata manager, whose data tiergate
+	// cannot check.
 	TrustMetadataManager bool    `yaml:"trust_metadata_manager"`
 	Tiering              Tiering `yaml:"tiering"`
-	// Monitor exports the progress of uploads. If it is nil, the monitor is off.
+	// Monitor switches the upload monitor on. An empty block is enough.
+	//
+	// tiergate never monitors Kafka's internal topics, or topics without remote storage.
 	Monitor *Monitor `yaml:"monitor"`
 }
 
@@ -84,57 +103,95 @@ type NamedCluster struct {
 
 // Upstream is how tiergate connects to the Kafka cluster.
 type Upstream struct {
-	// BootstrapServers are the brokers that the others are discovered from: at least one.
-	BootstrapServers []HostPort `yaml:"bootstrap_servers"`
-	// MetadataRefresh is the interval of broker discovery.
+	// BootstrapServers lists the brokers from which tiergate learns all others. It is required. Name three, so that one
+	// can be down.
+	//
+	// A listener's `bootstrap` port leads to these servers. While none of them can be reached, it leads to other
+	// brokers. tiergate refuses a server on whose address it listens itself.
+	BootstrapServers []HostPort `yaml:"bootstrap_servers"` // e.g. ["kafka-0:9092", "kafka-1:9092", "kafka-2:9092"]
+	// MetadataRefresh is how often tiergate reads the broker list.
+	//
+	// tiergate also learns brokers from the responses to clients, so this matters only for brokers that no client has
+	// seen yet.
 	MetadataRefresh Duration `yaml:"metadata_refresh"`
-	// Hosts are names of brokers that are resolved without DNS, in the order of the file.
-	Hosts Hosts `yaml:"hosts"`
-	// ConnectTo has the brokers that are dialed at another host and port than they advertise.
-	ConnectTo ConnectTo `yaml:"connect_to"`
-	// TLS applies to the connections of sessions and of the service client; nil is
-	// plaintext.
+	// Hosts maps host names to IP addresses, like `/etc/hosts`.
+	//
+	// Use it for advertised names that DNS resolves wrongly or not at all. tiergate tries several addresses in order.
+	// With TLS, the certificate must still be valid for the name.
+	Hosts Hosts `yaml:"hosts"` // e.g. {kafka-0.internal: "10.0.0.10", kafka-1.internal: ["10.0.0.11", "2001:db8::11"]}
+	// ConnectTo maps a broker's advertised address to the address that tiergate dials, as for a port forward.
+	//
+	// With TLS, the certificate must still be valid for the advertised host.
+	ConnectTo ConnectTo `yaml:"connect_to"` // e.g. {"kafka-2.internal:9092": "127.0.0.1:19092"}
+	// TLS switches on TLS for all connections to brokers. An empty block is enough. `false` confirms that tiergate may
+	// send its own password or token unencrypted.
+	//
+	// A broker's certificate must be valid for the host as it is configured or advertised. If that host is a name,
+	// tiergate sends it as the server name (SNI).
 	TLS *UpstreamTLS `yaml:"tls"`
-	// SASL is how the service client authenticates. If it is nil, the service client does not use SASL. The SASL
-	// exchanges of clients pass through unchanged.
+	// SASL is the login of the service client. Other clients log in with their own credentials.
 	SASL *SASL `yaml:"sasl"`
-	// SendProxyProtocol is the version of the PROXY protocol header that every
-	// connection to a broker begins with.
+	// SendProxyProtocol sends a PROXY protocol header to a load balancer in front of the brokers: `off`, `v1` or `v2`.
+	// Kafka itself does not support that header.
+	//
+	// The header has the client's address, and is sent before TLS begins. The connections of the service client have
+	// LOCAL in v2, and UNKNOWN in v1.
 	SendProxyProtocol SendProxyProtocol `yaml:"send_proxy_protocol"`
 }
 
 // Tiering bounds the cache of the topics' remote storage status.
 type Tiering struct {
-	// StatusTTL is how long a remote storage status is used after its lookup.
+	// StatusTTL is how long tiergate uses a status that it has read. After someone re-creates a topic or switches its
+	// remote storage, -6 can be wrong for this long.
 	StatusTTL Duration `yaml:"status_ttl"`
-	// UnknownTTL is the time after which a failed lookup is repeated.
+	// UnknownTTL is how long tiergate waits before it repeats a failed lookup of a status.
+	//
+	// Keep it short, because -6 fails meanwhile. Without this wait, a cluster that denies the lookup would get one for
+	// every request.
 	UnknownTTL Duration `yaml:"unknown_ttl"`
-	// MaxTopics bounds the number of topics in the cache.
+	// MaxTopics is for how many topics tiergate remembers the status.
+	//
+	// tiergate forgets the least recently used topic first. The default needs up to about 12 MB.
 	MaxTopics int `yaml:"max_topics"`
-	// MaxTieredPartitions bounds the number of partitions that tiergate remembers from the topic __remote_log_metadata.
+	// MaxTieredPartitions is for how many partitions of Kafka 3.6 to 3.8 tiergate remembers the uploads. Further
+	// partitions have no offset.
+	//
+	// The partitions of deleted topics count too, because their records stay in `__remote_log_metadata`. The default
+	// needs up to about 50 MB.
 	MaxTieredPartitions int `yaml:"max_tiered_partitions"`
-	// MaxInFlightSegments bounds the number of segments with an unfinished upload that tiergate remembers from
-	// __remote_log_metadata.
+	// MaxInFlightSegments is how many unfinished uploads of Kafka 3.6 to 3.8 tiergate remembers.
+	//
+	// Beyond this limit, a partition can be left without an offset. The default needs up to about 20 MB.
 	MaxInFlightSegments int `yaml:"max_in_flight_segments"`
-	// TieredTopics have remote storage enabled. No lookup is made for them.
-	TieredTopics []TopicName `yaml:"tiered_topics"`
+	// TieredTopics lists topics that count as tiered without a lookup, for clusters that deny DESCRIBE_CONFIGS. For
+	// other topics, -6 is then an error. Kafka's internal topics are refused, because they are never tiered.
+	TieredTopics []TopicName `yaml:"tiered_topics"` // e.g. [orders, payments]
 }
 
 // Monitor is the upload monitor of a cluster.
 type Monitor struct {
-	// Topics are names or patterns; empty: all topics with remote storage.
-	Topics []TopicPattern `yaml:"topics"`
-	// ExcludeTopics are names or patterns of topics that are left out.
-	ExcludeTopics []TopicPattern `yaml:"exclude_topics"`
-	// Series says whether metrics are exported for each partition, or only for each topic.
+	// Topics lists the topics to monitor, by name or with `*` and `?`. By default, these are all topics with remote
+	// storage.
+	//
+	// Patterns are not regular expressions. tiergate logs an entry that matches no topic.
+	Topics []TopicPattern `yaml:"topics"` // e.g. [orders, "payments-*"]
+	// ExcludeTopics lists topics that are not monitored, even if `topics` matches them.
+	ExcludeTopics []TopicPattern `yaml:"exclude_topics"` // e.g. ["payments-test-*"]
+	// Series exports metrics for each `partition`, or only for each `topic`. Use `topic` for large clusters.
 	Series Series `yaml:"series"`
-	// Interval is the time between two rounds of requests.
+	// Interval is the time between two rounds of requests, at least 100ms.
+	//
+	// Brokers upload a segment only when it is closed, so a shorter interval rarely shows more.
 	Interval Duration `yaml:"interval"`
-	// OverdueAfter is how long a closed segment may be due for upload before its partition is overdue.
+	// OverdueAfter is how long a closed segment may wait for its upload, at least 30s. Raise it if healthy copies take
+	// longer.
 	OverdueAfter Duration `yaml:"overdue_after"`
-	// FetchBudget is the least that the monitor may fetch from each leader in 30 seconds.
+	// FetchBudget is how much the monitor may fetch from each leader in 30 s, at least 8MiB.
+	//
+	// Raise it if verdicts or ages are missing because batches are large.
 	FetchBudget Size `yaml:"fetch_budget"`
-	// MaxPartitions bounds the monitored partitions, with SeriesPartition.
+	// MaxPartitions limits the monitored partitions, except with `series: topic`. Each partition has up to 12 series.
+	// tiergate monitors partitions in the order of their topics' names, and only counts the rest.
 	MaxPartitions int `yaml:"max_partitions"`
 }
 
@@ -163,73 +220,145 @@ func (s *Series) UnmarshalText(text []byte) error {
 
 // Limits bound memory and time.
 type Limits struct {
-	// MaxRequestBytes bounds the size field of a request.
+	// MaxRequestBytes is the largest request (`frame_too_large`). Keep it above the brokers'
+	// `socket.request.max.bytes`.
 	MaxRequestBytes Size `yaml:"max_request_bytes"`
-	// MaxResponseBytes bounds the size field of a response.
+	// MaxResponseBytes is the largest response.
+	//
+	// The default is the protocol's maximum, because `fetch.max.bytes` can be that large, and tiergate streams
+	// responses without buffering them.
 	MaxResponseBytes Size `yaml:"max_response_bytes"`
-	// MaxHeldBytes bounds the bytes that are buffered of a frame that tiergate rewrites.
+	// MaxHeldBytes is how much of one request or response tiergate collects in order to change it (`held_too_large`).
+	//
+	// A Metadata response needs about 50 bytes for each broker.
 	MaxHeldBytes Size `yaml:"max_held_bytes"`
-	// MaxUnauthenticatedBytes bounds a rewritten frame as long as the broker has responded only to the client's
-	// ApiVersions and SASL requests.
+	// MaxUnauthenticatedBytes replaces `max_held_bytes` until the broker has responded to a request other than
+	// ApiVersions or SASL.
+	//
+	// An error counts as a response. The minimum is 1KiB. The default is enough to request -6 for 200,000 partitions.
 	MaxUnauthenticatedBytes Size `yaml:"max_unauthenticated_bytes"`
-	// MaxBufferedBytes bounds the memory of all connections together.
+	// MaxBufferedBytes is the memory that all connections together may use for buffers and lookups (`buffer_full`).
 	MaxBufferedBytes Size `yaml:"max_buffered_bytes"`
-	// MaxInflight is the number of in-flight requests at which tiergate stops reading from a connection.
+	// MaxInflight is how many requests of one connection may wait for their response.
+	//
+	// At the limit, tiergate stops reading from the client until half of them have a response.
 	MaxInflight int `yaml:"max_inflight"`
-	// MaxPipes bounds the kernel pipes for large frames; 0: none.
+	// MaxPipes is how many kernel pipes forward large frames without copying them, on Linux. `0` switches pipes off.
+	//
+	// The default needs about 64 MiB, which is what the kernel allows an unprivileged user. tiergate copies the bytes
+	// if all pipes are in use, under gVisor, and if a seccomp filter refuses `splice` or pipes.
 	MaxPipes int `yaml:"max_pipes"`
-	// MaxSocketBufferBytes limits the receive buffer of a socket, and its unsent bytes to half as much; 0: no limit.
+	// MaxSocketBufferBytes is the largest receive buffer of one socket. Raise it for links with a long round trip, up
+	// to 512MiB. `0` leaves the size to the kernel.
+	//
+	// Half as many bytes may be unsent.
 	MaxSocketBufferBytes Size `yaml:"max_socket_buffer_bytes"`
-	// MaxSessions bounds the connections of all clients; 0: as many as descriptors allow.
+	// MaxSessions limits the sessions of all clients (`sessions`, `displaced`). With `0`, only `ulimit -n` limits them,
+	// at two file descriptors each.
 	MaxSessions int `yaml:"max_sessions"`
-	// MaxSessionsPerClient bounds the connections of one client address; 0: no bound.
+	// MaxSessionsPerClient limits the sessions of one client address (`sessions_per_client`). `0` means no limit,
+	// because all clients behind a NAT share one address.
+	//
+	// An address may also keep this many silent connections, plus 1,024. tiergate resets the newest of the others after
+	// a second.
 	MaxSessionsPerClient int `yaml:"max_sessions_per_client"`
-	// AcceptRate bounds the connections accepted in a second; 0: no bound.
+	// AcceptRate limits the connections that tiergate accepts in a second, on all listeners together. `0` means no
+	// limit. The other connections wait in the kernel's queue. Use it if the brokers cannot take all connections at
+	// once after a restart.
 	AcceptRate int `yaml:"accept_rate"`
-	// MaxHandshakes bounds the concurrent TLS handshakes with clients.
+	// MaxHandshakes limits the TLS handshakes with clients that tiergate computes at the same time.
+	//
+	// tiergate also computes at most two for each core. A handshake that waits for its client does not count.
 	MaxHandshakes int `yaml:"max_handshakes"`
-	// MaxPendingConnections bounds the connections whose handshake is not complete.
+	// MaxPendingConnections limits the connections that are in a TLS handshake (`pending_connections`). If handshakes
+	// take more than a second, keep it above the number of clients that connect at once.
+	//
+	// Further handshakes wait, or displace one whose client has stalled for a second. All pending connections together
+	// are limited to this number plus `max_sessions`, or plus 32,768 without that key. Each needs a file descriptor.
 	MaxPendingConnections int `yaml:"max_pending_connections"`
-	// HandshakeTimeout bounds one TLS handshake with a broker.
+	// HandshakeTimeout is how long a TLS handshake with a broker may take. If you set only this timeout, it applies to
+	// clients too.
 	HandshakeTimeout Duration `yaml:"handshake_timeout"`
-	// ClientHandshakeTimeout bounds one TLS handshake with a client, with the wait for its first byte and the PROXY
-	// protocol header. If a file sets only HandshakeTimeout, Parse copies that value.
+	// ClientHandshakeTimeout is how long a TLS handshake with a client may take (`handshake`).
+	//
+	// That includes the wait for the client's first byte, and a PROXY protocol header.
 	ClientHandshakeTimeout Duration `yaml:"client_handshake_timeout"`
-	// IdleTimeout closes a connection without traffic; 0: never.
+	// IdleTimeout closes a silent connection, unless the client waits for a response (`idle`). `0` means never. Keep it
+	// above `connections.max.idle.ms` of brokers and clients.
+	//
+	// An incomplete frame does not keep the connection open. TCP keepalive detects a vanished broker within a minute,
+	// and a vanished client after about 10 minutes.
 	IdleTimeout Duration `yaml:"idle_timeout"`
-	// DialTimeout bounds opening a broker connection, all its addresses together.
+	// DialTimeout is how long connecting to a broker may take (`dial_failed`). Keep it below the clients'
+	// `request.timeout.ms`.
+	//
+	// It covers all addresses of the broker's name. After 3 s without a response, tiergate tries the next address. If
+	// many clients need the same broker, they take turns. That wait counts only while the broker responds to no new
+	// connection, and lasts at most three times this timeout.
 	DialTimeout Duration `yaml:"dial_timeout"`
-	// RemoteStorageTimeout bounds one lookup of remote.storage.enable.
+	// RemoteStorageTimeout is how long a lookup of `remote.storage.enable` may take. The affected partitions then get
+	// OFFSET_NOT_AVAILABLE.
+	//
+	// tiergate then sends that broker no more requests of its own, until the broker responds to a probe.
 	RemoteStorageTimeout Duration `yaml:"remote_storage_timeout"`
-	// FirstRequestTimeout bounds the time until a client's first request.
+	// FirstRequestTimeout is how long a client may take to start its first request (`no_request`).
+	//
+	// The default is long, because some clients connect long before their first request. The admin client of Sarama
+	// 1.45 does, and never replaces that connection.
 	FirstRequestTimeout Duration `yaml:"first_request_timeout"`
-	// ProgressTimeout bounds how long a peer occupies memory without moving bytes.
+	// ProgressTimeout closes a connection that occupies memory and moves less than 64 KiB in this time (`no_progress`).
+	//
+	// It applies while tiergate buffers an incomplete frame, or more than 130 KiB that a peer has not read. A consumer
+	// that stops polling stays below that size.
 	ProgressTimeout Duration `yaml:"progress_timeout"`
-	// LookupTimeout bounds the time without bytes from a broker during a lookup request.
+	// LookupTimeout is how long a broker may be silent during a lookup for -6 (`lookup_timeout`). Keep it below the
+	// clients' `request.timeout.ms`.
+	//
+	// tiergate then resets the client's connection. Requests that also search offsets by time are exempt.
 	LookupTimeout Duration `yaml:"lookup_timeout"`
-	// LingerTimeout bounds how long a connection stays open after one side has closed it.
+	// LingerTimeout is how long a closing connection may stay open while no byte moves (`linger`).
+	//
+	// After one side has closed, or has sent a frame that cannot be parsed, tiergate uses this time to deliver the
+	// remaining responses.
 	LingerTimeout Duration `yaml:"linger_timeout"`
-	// DrainTimeout bounds the time for open exchanges at a stop.
+	// DrainTimeout is how long open requests may take after SIGTERM (`shutdown`). Keep it below the time after which
+	// your supervisor kills the process.
+	//
+	// In Kubernetes, that time is `terminationGracePeriodSeconds`.
 	DrainTimeout Duration `yaml:"drain_timeout"`
 }
 
 // Log is the level and the format of the log.
 type Log struct {
-	Level  LogLevel  `yaml:"level"`
+	// Level is the lowest level that is logged: `debug`, `info`, `warn` or `error`.
+	//
+	// At `info`, single requests are not logged.
+	Level LogLevel `yaml:"level"`
+	// Format chooses key=value pairs (`text`) or one object for each line (`json`). The log goes to standard error.
 	Format LogFormat `yaml:"format"`
 }
 
 // Admin is the HTTP server for /status, /metrics, /healthz and /readyz.
 type Admin struct {
+	// Address is the address of the admin port. In a container, use `0.0.0.0:9644`. Other machines get the status page
+	// only with a password or a client certificate.
 	Address HostPort `yaml:"address"`
-	// TLS makes the server speak HTTPS; nil is HTTP.
+	// TLS makes the port accept only HTTPS, with the keys of `listeners[].tls`. Set `scheme: HTTPS` in Kubernetes
+	// probes. With `client_ca_file`, health checks need a certificate too. `tiergate reload` and `tiergate upgrade`
+	// have none, so send signals instead.
 	TLS *ListenerTLS `yaml:"tls"`
-	// PasswordFile has the password for everything except health checks; empty: none.
-	PasswordFile File `yaml:"password_file"`
-	// Control allows POST /reload, POST /drain and /debug/pprof/.
+	// PasswordFile contains a password for everything except `/healthz`, `/readyz` and `/process`. Without `admin.tls`,
+	// clients send it unencrypted. Clients send it as a bearer token, or with basic authentication and any user name.
+	// tiergate reads the file for every request.
+	PasswordFile File `yaml:"password_file"` // e.g. secrets/admin
+	// Control enables `POST /reload`, `POST /drain` and `/debug/pprof/`. Everyone who reaches the port can then stop
+	// tiergate, so also set a password.
 	Control bool `yaml:"control"`
-	// AllowedHosts are further names by which a browser may reach the port without TLS and a password.
-	AllowedHosts HostPatterns `yaml:"allowed_hosts"`
+	// AllowedHosts lists further host names under which a browser may open the port without HTTPS and a password.
+	//
+	// tiergate refuses other names, to prevent DNS rebinding. "*.example.com" allows all names in a domain, and "*" all
+	// names.
+	AllowedHosts HostPatterns `yaml:"allowed_hosts"` // e.g. [tiergate.example.com]
 }
 
 // Password reads PasswordFile at each call, as SASL.Password does. Safe for any goroutine.
@@ -237,11 +366,19 @@ func (a *Admin) Password() (string, error) { return readSecret(a.PasswordFile) }
 
 // Runtime is how tiergate uses Go's runtime.
 type Runtime struct {
-	// EventLoops bounds the event loops, and Go's processors; 0: GOMAXPROCS.
+	// EventLoops is the highest number of event loops, and so of cores in use, up to 1024. `0` means all cores, or the
+	// CPU limit.
+	//
+	// That is GOMAXPROCS at the start. tiergate runs only as many loops as it needs.
 	EventLoops int `yaml:"event_loops"`
-	// SchedulerTuning allows the tuning of Go's scheduler in docs/gnet.md.
+	// SchedulerTuning tunes Go's scheduler. Without it, tiergate needs more CPU time, and new connections take longer
+	// under load.
+	//
+	// All event loops are then active.
 	SchedulerTuning bool `yaml:"scheduler_tuning"`
-	// CycleLoops makes sessions move between the event loops all the time. It is meant for load tests.
+	// CycleLoops keeps sessions moving between the event loops. Use it only in load tests.
+	//
+	// It changes the number of active loops every second, and requires the scheduler tuning and at least 2 loops.
 	CycleLoops bool `yaml:"cycle_loops"`
 }
 

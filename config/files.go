@@ -94,15 +94,22 @@ func (p password) forTLS() (tlsfile.Password, error) {
 // TLSPasswords open the files of a tls block. Each is in a file or in an environment variable. The
 // methods read them at each call, and are safe for any goroutine.
 type TLSPasswords struct {
-	// The password of the key store in cert_file. It is also the default of the key's password.
-	KeystorePasswordFile File    `yaml:"keystore_password_file"`
-	KeystorePasswordEnv  EnvName `yaml:"keystore_password_env"`
-	// The password of an encrypted key. It is also the default of the key store's password.
-	KeyPasswordFile File    `yaml:"key_password_file"`
-	KeyPasswordEnv  EnvName `yaml:"key_password_env"`
-	// The password of the trust store in ca_file or client_ca_file.
-	TruststorePasswordFile File    `yaml:"truststore_password_file"`
-	TruststorePasswordEnv  EnvName `yaml:"truststore_password_env"`
+	// KeystorePasswordFile contains the password of the key store. The default is the key's password.
+	//
+	// tiergate reads it again whenever it reads the store.
+	KeystorePasswordFile File `yaml:"keystore_password_file"` // e.g. secrets/keystore
+	// KeystorePasswordEnv names an environment variable with that password.
+	KeystorePasswordEnv EnvName `yaml:"keystore_password_env"` // e.g. KEYSTORE_PASSWORD
+	// KeyPasswordFile contains the password of the key. The default is the key store's password.
+	KeyPasswordFile File `yaml:"key_password_file"` // e.g. secrets/key
+	// KeyPasswordEnv names an environment variable with that password.
+	KeyPasswordEnv EnvName `yaml:"key_password_env"` // e.g. KEY_PASSWORD
+	// TruststorePasswordFile contains the password of the trust store. JKS needs none.
+	//
+	// The trust store is `ca_file` or `client_ca_file`.
+	TruststorePasswordFile File `yaml:"truststore_password_file"` // e.g. secrets/truststore
+	// TruststorePasswordEnv names an environment variable with that password.
+	TruststorePasswordEnv EnvName `yaml:"truststore_password_env"` // e.g. TRUSTSTORE_PASSWORD
 }
 
 func (p *TLSPasswords) keystore() password {

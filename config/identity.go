@@ -19,33 +19,50 @@ import (
 // ClientIdentity says which subjects of client certificates reach the brokers, and with which
 // certificates. The passwords of its tls block open its files too.
 type ClientIdentity struct {
-	// AllowedSubjects may pass; all other clients are refused.
-	AllowedSubjects []SubjectPattern `yaml:"allowed_subjects"`
-	// AllowedURIs, unless empty, are the URI names that may pass. If AllowedSubjects is empty, a client must have such
-	// a name, and may have any subject.
-	AllowedURIs []URIPattern `yaml:"allowed_uris"`
-	// Certificates are supplied by the operator, one for each client.
-	Certificates []KeyPair `yaml:"certificates"`
-	// Issuer signs certificates for the other allowed subjects; nil: they are refused.
+	// AllowedSubjects lists the subjects that may connect, each in quotes. `*` matches any text within one value. Set
+	// this key, `allowed_uris` or both. Write a subject as a broker without mapping rules prints it (RFC 2253). Case
+	// and order matter. `\*` matches a star, and "*" alone matches every subject.
+	AllowedSubjects []SubjectPattern `yaml:"allowed_subjects"` // e.g. ["CN=billing,O=example", "CN=*,OU=apps,O=example"]
+	// AllowedURIs lists the URI names that may connect. `*` matches any text without a slash.
+	//
+	// Without `allowed_subjects`, a client must have such a name, and may have any subject.
+	AllowedURIs []URIPattern `yaml:"allowed_uris"` // e.g. ["spiffe://example.org/ns/*/sa/billing"]
+	// Certificates lists a certificate for each client, as `{cert_file, key_file, key_alias}`.
+	//
+	// It must have the client's names. tiergate prefers it to `issuer`, even after it has expired.
+	Certificates []KeyPair `yaml:"certificates"` // e.g. [{cert_file: tls/billing.pem, key_file: tls/billing.key}]
+	// Issuer is a CA that the brokers trust. tiergate uses it to issue certificates for the other allowed clients.
 	Issuer *Issuer `yaml:"issuer"`
 }
 
 // KeyPair is a certificate and its key, as in ListenerTLS.
 type KeyPair struct {
-	CertFile File `yaml:"cert_file"`
-	KeyFile  File `yaml:"key_file"`
-	KeyAlias Text `yaml:"key_alias"`
+	// CertFile is the certificate, followed by its intermediates. It is required.
+	CertFile File `yaml:"cert_file"` // e.g. tls/issuer.pem
+	// KeyFile is the private key, unless `cert_file` contains it.
+	KeyFile File `yaml:"key_file"` // e.g. tls/issuer.key
+	// KeyAlias selects a key of a key store.
+	//
+	// The default is the first in alphabetical order.
+	KeyAlias Text `yaml:"key_alias"` // e.g. issuer
 }
 
 // Issuer is a CA that the brokers trust.
 type Issuer struct {
 	KeyPair
-	// Lifetime is how long an issued certificate is valid.
+	// Lifetime is how long an issued certificate is valid, from 1m to 24h.
+	//
+	// tiergate uses it for half of that time. Its validity starts 5 minutes in the past, for brokers whose clocks are
+	// behind.
 	Lifetime Duration `yaml:"lifetime"`
-	// MaxCached bounds the issued certificates in memory.
+	// MaxCached is how many issued certificates stay in memory.
+	//
+	// Each needs a few KiB. A client whose certificate is not in memory costs one signature.
 	MaxCached int `yaml:"max_cached"`
-	// CRLURL is the CRL distribution point of issued certificates; empty: none.
-	CRLURL Text `yaml:"crl_url"`
+	// CRLURL is the CRL distribution point of issued certificates.
+	//
+	// Brokers that check revocation need it.
+	CRLURL Text `yaml:"crl_url"` // e.g. http://pki.example.com/issuer.crl
 }
 
 func (i *Issuer) setDefaults() { i.Lifetime, i.MaxCached = Duration(time.Hour), 10_000 }

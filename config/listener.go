@@ -14,27 +14,50 @@ import (
 // Listener is one way into a cluster. Its kind is decided by which of Nodes,
 // NodeAddresses, SNI and Direct is set.
 type Listener struct {
-	// Name is unique in the file; it labels metrics and log lines.
-	Name Name `yaml:"name"`
-	// Bootstrap is where clients connect first. Connections go to any broker.
-	Bootstrap HostPort `yaml:"bootstrap"`
-	// Nodes are the ports to listen on for the nodes, one each.
-	Nodes PortRange `yaml:"nodes"`
-	// FirstNodeID is the node id at the first port of Nodes.
+	// Name identifies the listener in metrics and log lines. It is required, and must be unique in the file.
+	//
+	// It has up to 64 letters, digits, dots, underscores and hyphens.
+	Name Name `yaml:"name"` // e.g. clients
+	// Bootstrap is the address to which clients connect first. It leads to any broker, and is required with `nodes` and
+	// `node_addresses`.
+	Bootstrap HostPort `yaml:"bootstrap"` // e.g. "0.0.0.0:9192"
+	// Nodes is a range of ports, one for each node id. Leave room for more brokers. tiergate listens on all ports from
+	// its start. So you can add a broker without a restart, and a client that remembers only a node's address can
+	// reconnect. No port may occur twice in the file.
+	Nodes PortRange `yaml:"nodes"` // e.g. "0.0.0.0:9200-9209"
+	// FirstNodeID is the node id of the first port in `nodes`.
 	FirstNodeID int32 `yaml:"first_node_id"`
-	// AdvertisedHost is advertised for every node, with its port of Nodes.
-	AdvertisedHost Host `yaml:"advertised_host"`
-	// NodeAddresses gives each node its addresses, in the order of the file.
-	NodeAddresses NodeAddresses `yaml:"node_addresses"`
-	// SNI has one port for all nodes.
+	// AdvertisedHost is the host that clients are given for every node. It is required with `nodes`, and cannot be a
+	// wildcard.
+	AdvertisedHost Host `yaml:"advertised_host"` // e.g. kafka.example.com
+	// NodeAddresses maps each node id to an address, or to `{bind: ADDRESS, advertised: ADDRESS}`.
+	//
+	// tiergate listens on a single address, and advertises it too. No address may belong to two nodes.
+	NodeAddresses NodeAddresses `yaml:"node_addresses"` // e.g. {0: {bind: "0.0.0.0:9200", advertised: "kafka-0.example.com:9092"}, 7: "10.0.0.17:9207"}
+	// SNI serves all nodes on one port. It needs `bind`, `bootstrap_host` and `node_host`, and a listener with `tls`.
 	SNI *SNI `yaml:"sni"`
-	// UnmappedNodes is the treatment of nodes that have no address on this listener.
+	// UnmappedNodes says what clients receive for a broker without an address on this listener: `reject`, `hide` or
+	// `passthrough`.
+	//
+	// It is not allowed with `sni` and `direct`. With `reject`, up to 240 nodes get different ports, and above that
+	// number their ports can change with every response. With `node_addresses`, the host is that of the first node.
+	// With `hide`, a hidden controller becomes -1. With both, clients get COORDINATOR_NOT_AVAILABLE in place of such a
+	// coordinator, and retry. A node whose own port is not bound yet is always rejected. No mode changes the
+	// controllers' addresses in DescribeQuorum responses.
 	UnmappedNodes rewrite.Unmapped `yaml:"unmapped_nodes"`
-	// Direct gives each listen address its broker, in the order of the file.
-	Direct Routes `yaml:"direct"`
-	// TLS applies to all addresses of the listener; nil is plaintext.
+	// Direct maps each listen address to the address of one broker. Of the keys above, only `name` is allowed with it.
+	Direct Routes `yaml:"direct"` // e.g. {"10.0.0.10:9092": "10.0.0.10:19092"}
+	// TLS makes all addresses of the listener accept only TLS. If the brokers have TLS, a listener beyond loopback
+	// needs this block, or `false`.
+	//
+	// Use `false` if your network needs no encryption, or if a load balancer terminates TLS. Clients can resume TLS
+	// sessions with tickets.
 	TLS *ListenerTLS `yaml:"tls"`
-	// ProxyProtocol says whether connections begin with a PROXY protocol header.
+	// ProxyProtocol says whether connections begin with a PROXY protocol header: `off`, `optional` or `required`. A
+	// header can claim any address, so let only the load balancer reach the port.
+	//
+	// The header can be v1 or v2, and is sent before TLS begins. tiergate uses its address in the log, for
+	// `max_sessions_per_client`, and for `send_proxy_protocol`.
 	ProxyProtocol ProxyProtocol `yaml:"proxy_protocol"`
 }
 
@@ -85,14 +108,16 @@ type NodeAddresses []NodeAddress
 // SNI is one port for all nodes, which are selected by the server name of the client's TLS
 // handshake.
 type SNI struct {
-	// Bind is where all clients connect.
-	Bind HostPort `yaml:"bind"`
-	// BootstrapHost is the name that clients connect to first.
-	BootstrapHost Host `yaml:"bootstrap_host"`
-	// NodeHost is the name of each node.
-	NodeHost NodePattern `yaml:"node_host"`
-	// AdvertisedPort is by default the port of Bind.
-	AdvertisedPort int32 `yaml:"advertised_port"`
+	// Bind is the one address on which tiergate listens.
+	Bind HostPort `yaml:"bind"` // e.g. "0.0.0.0:9093"
+	// BootstrapHost is the name in the clients' `bootstrap.servers`.
+	BootstrapHost Host `yaml:"bootstrap_host"` // e.g. kafka.example.com
+	// NodeHost is the name of each node, in which `$(node_id)` stands for its id.
+	//
+	// Java clients reject a TLS name with an underscore, so `tiergate check` reports such names.
+	NodeHost NodePattern `yaml:"node_host"` // e.g. b$(node_id).kafka.example.com
+	// AdvertisedPort is the port that clients are given, if it differs from that of `bind`.
+	AdvertisedPort int32 `yaml:"advertised_port"` // e.g. 443
 }
 
 // NodePattern is a host name that contains the node id: Before, the id in decimal, After. It is

@@ -17,23 +17,31 @@ import (
 
 // ListenerTLS is the TLS configuration for the clients of a listener.
 type ListenerTLS struct {
-	// CertFile contains the certificate, followed by its intermediates, or is a key store.
-	// KeyFile contains the private key; empty: CertFile does.
-	CertFile File `yaml:"cert_file"`
-	KeyFile  File `yaml:"key_file"`
-	// KeyAlias chooses one key of a key store; empty: the first in alphabetical order.
-	KeyAlias Text `yaml:"key_alias"`
-	// ClientCAFile contains the CAs of client certificates, and ClientCRLFile contains their revocation lists. Both are
-	// optional, and both can name several files or directories: see File.Names.
-	ClientCAFile  File `yaml:"client_ca_file"`
-	ClientCRLFile File `yaml:"client_crl_file"`
-	// ClientAuth says whether clients need a certificate. Parse fills in the default, which
-	// depends on ClientCAFile.
-	ClientAuth ClientAuth `yaml:"client_auth"`
-	// MinVersion is the oldest accepted version.
+	// CertFile is the server certificate, followed by its intermediates, or a key store. It is required, and must be
+	// valid for the bootstrap name and all advertised names.
+	//
+	// If the certificate in use expires, tiergate logs a warning and still uses it.
+	CertFile File `yaml:"cert_file"` // e.g. tls/server.pem
+	// KeyFile is the private key, unless `cert_file` contains it.
+	KeyFile File `yaml:"key_file"` // e.g. tls/server.key
+	// KeyAlias selects a key of a key store. The default is the first in alphabetical order.
+	KeyAlias Text `yaml:"key_alias"` // e.g. server
+	// ClientCAFile has the CAs that sign client certificates. It can be a file, a directory or a list. Brokers see the
+	// clients' subjects only with `client_identity`.
+	ClientCAFile File `yaml:"client_ca_file"` // e.g. tls/clients-ca.pem
+	// ClientCRLFile has the revocation lists of those CAs, as PEM or DER.
+	//
+	// It can be a file, a directory or a list.
+	ClientCRLFile File `yaml:"client_crl_file"` // e.g. tls/clients.crl
+	// ClientAuth says whether clients need a certificate: `none`, `request` or `require`. `request` also accepts
+	// clients without a certificate. With `client_ca_file`, the default is `require`.
+	//
+	// An invalid certificate is refused with `request` too.
+	ClientAuth ClientAuth `yaml:"client_auth"` // e.g. require
+	// MinVersion is the lowest TLS version, `1.2` or `1.3`.
 	MinVersion TLSVersion `yaml:"min_version"`
-	// CipherSuites are the names of the accepted suites, separated by commas; empty: the defaults of crypto/tls.
-	CipherSuites cipherSuites `yaml:"cipher_suites"`
+	// CipherSuites lists the accepted cipher suites.
+	CipherSuites cipherSuites `yaml:"cipher_suites"` // e.g. [default, TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA256]
 	TLSPasswords
 }
 
@@ -41,33 +49,48 @@ func (t *ListenerTLS) setDefaults() { t.MinVersion = TLSVersion12 }
 
 // UpstreamTLS is the TLS configuration for connections to brokers.
 type UpstreamTLS struct {
-	// CAFile contains the CAs of broker certificates. If it is empty, the system's CAs are used. It can name several
-	// files or directories: see File.Names.
-	CAFile File `yaml:"ca_file"`
-	// CertFile and KeyFile are the client certificate and its key, as in ListenerTLS; empty: none.
-	CertFile File `yaml:"cert_file"`
-	KeyFile  File `yaml:"key_file"`
-	// KeyAlias chooses one key of a key store. If it is empty, tiergate uses the key whose CA the broker names.
-	KeyAlias Text `yaml:"key_alias"`
-	// ShareIdentity lets sessions use the client certificate. A cluster with that certificate and listeners needs
-	// either ShareIdentity or ClientIdentity.
+	// CAFile has the CAs that sign the brokers' certificates, in place of the system's. It can be a file, a directory
+	// or a list.
+	CAFile File `yaml:"ca_file"` // e.g. tls/kafka-ca.pem
+	// CertFile is a client certificate, followed by its intermediates. With listeners, it needs either
+	// `client_identity` or `share_identity`.
+	CertFile File `yaml:"cert_file"` // e.g. tls/tiergate.pem
+	// KeyFile is the private key, unless `cert_file` contains it.
+	KeyFile File `yaml:"key_file"` // e.g. tls/tiergate.key
+	// KeyAlias selects a key of a key store. The default is the key whose CA the broker names.
+	//
+	// It is required if the broker trusts several of the keys, and their names differ.
+	KeyAlias Text `yaml:"key_alias"` // e.g. tiergate
+	// ShareIdentity lets everyone who reaches a listener use `cert_file`, and so its permissions. Give the listeners a
+	// `client_ca_file` to check clients in the brokers' place.
 	ShareIdentity bool `yaml:"share_identity"`
-	// ServerName is the name that every broker's certificate must have; empty: the host
-	// that was dialed.
-	ServerName Host `yaml:"server_name"`
-	// SkipHostnameVerification accepts every certificate from the trusted CAs, whatever host it is for.
+	// ServerName is the name that every broker's certificate must have, in place of the broker's host. Do not use it
+	// behind a router that selects the broker by this name.
+	ServerName Host `yaml:"server_name"` // e.g. kafka.internal
+	// SkipHostnameVerification verifies only the CA, as for certificates that have only a common name. It requires
+	// `ca_file`.
 	SkipHostnameVerification bool `yaml:"skip_hostname_verification"`
-	// InsecureSkipVerify accepts every certificate.
+	// InsecureSkipVerify accepts any certificate. Use it only in tests, because a machine in between could read and
+	// change everything.
+	//
+	// That includes passwords of SASL/PLAIN. tiergate logs a warning at every start.
 	InsecureSkipVerify bool `yaml:"insecure_skip_verify"`
-	// MinVersion is the oldest accepted version.
+	// MinVersion is the lowest TLS version, `1.2` or `1.3`.
 	MinVersion TLSVersion `yaml:"min_version"`
-	// CipherSuites are the names of the offered suites, as in ListenerTLS.
-	CipherSuites cipherSuites `yaml:"cipher_suites"`
-	// Groups are the names of the offered groups for the key exchange, separated by commas.
-	Groups tlsGroups `yaml:"groups"`
+	// CipherSuites lists the offered cipher suites.
+	CipherSuites cipherSuites `yaml:"cipher_suites"` // e.g. [default]
+	// Groups lists the offered groups for the key exchange.
+	//
+	// The groups are X25519, P-256, P-384, P-521, and with TLS 1.3 X25519MLKEM768, SecP256r1MLKEM768 and
+	// SecP384r1MLKEM1024. Java's names, such as secp256r1, work too. The order has no effect, and the list does not
+	// apply to a token endpoint.
+	Groups tlsGroups `yaml:"groups"` // e.g. [X25519, P-256, P-384]
 	TLSPasswords
-	// ClientIdentity makes each session connect with the subject of its client. If it is nil, sessions connect with
-	// CertFile.
+	// ClientIdentity lets brokers see the subject of each client's certificate. Every listener then needs a
+	// `client_ca_file`.
+	//
+	// tiergate opens the files of this block with the passwords of `upstream.tls`, and reloads them like other
+	// certificates. `tiergate check` tests the certificates against the brokers.
 	ClientIdentity *ClientIdentity `yaml:"client_identity"`
 }
 
@@ -75,29 +98,51 @@ func (t *UpstreamTLS) setDefaults() { t.MinVersion = TLSVersion12 }
 
 // SASL is how the service client authenticates.
 type SASL struct {
-	Mechanism SASLMechanism `yaml:"mechanism"`
-	Username  Text          `yaml:"username"`
-	// PasswordFile or PasswordEnv, an environment variable, contains the password. One of
-	// them is set.
-	PasswordFile File    `yaml:"password_file"`
-	PasswordEnv  EnvName `yaml:"password_env"`
-	// TokenFile contains a token for OAUTHBEARER.
-	TokenFile File `yaml:"token_file"`
-	// TokenEndpoint issues tokens for OAUTHBEARER. Username is the client id then, and the
-	// password is the client secret.
-	TokenEndpoint TokenEndpoint `yaml:"token_endpoint"`
-	// TokenEndpointTLS is nil if the system's CAs verify TokenEndpoint, and it wants no client certificate.
+	// Mechanism is the mechanism, which is required: `PLAIN`, `SCRAM-SHA-256`, `SCRAM-SHA-512`, `OAUTHBEARER`, `GSSAPI`
+	// or `AWS_MSK_IAM`. Without `upstream.tls`, PLAIN sends the password in clear text.
+	Mechanism SASLMechanism `yaml:"mechanism"` // e.g. SCRAM-SHA-512
+	// Username is the user name, the Kerberos principal, or the client id for `token_endpoint`.
+	//
+	// With a token, the brokers' ACLs need its claim `sub` instead.
+	Username Text `yaml:"username"` // e.g. tiergate
+	// PasswordFile contains the password, or the client secret for `token_endpoint`. tiergate ignores one line end at
+	// the end of the file, but no other white space. It reads the file for every login, so a new password needs no
+	// restart.
+	PasswordFile File `yaml:"password_file"` // e.g. secrets/password
+	// PasswordEnv names an environment variable with that password.
+	//
+	// Prefer `password_file`: a file can change while tiergate runs, and an environment is visible in more places.
+	PasswordEnv EnvName `yaml:"password_env"` // e.g. KAFKA_PASSWORD
+	// TokenFile contains a token for OAUTHBEARER, which another program renews.
+	//
+	// tiergate reads the file for every login.
+	TokenFile File `yaml:"token_file"` // e.g. secrets/token
+	// TokenEndpoint is the URL that issues tokens for OAUTHBEARER, in place of `token_file`.
+	//
+	// tiergate sends it client credentials (RFC 6749, section 4.4). Only a loopback address may use http.
+	TokenEndpoint TokenEndpoint `yaml:"token_endpoint"` // e.g. https://idp.example.com/oauth2/token
+	// TokenEndpointTLS is how tiergate connects to that URL, because `upstream.tls` does not apply there.
+	//
+	// tiergate reads the files of this block for every token, so renewed files need no reload.
 	TokenEndpointTLS *TokenEndpointTLS `yaml:"token_endpoint_tls"`
-	// Scopes are requested from TokenEndpoint.
-	Scopes []Text `yaml:"scopes"`
-	// Extensions are sent beside each token for OAUTHBEARER.
-	Extensions []Extension `yaml:"extensions"`
-	// KeytabFile has the keys of the principal in Username, for GSSAPI.
-	KeytabFile File `yaml:"keytab_file"`
-	// ServiceName is the first part of the brokers' principals; empty: kafka.
-	ServiceName Text `yaml:"service_name"`
-	// Krb5ConfFile names the KDCs; empty: the files of KRB5_CONFIG, or /etc/krb5.conf.
-	Krb5ConfFile File `yaml:"krb5_conf_file"`
+	// Scopes lists the scopes that tiergate requests from `token_endpoint`.
+	Scopes []Text `yaml:"scopes"` // e.g. [kafka]
+	// Extensions lists `name=value` pairs that are sent with a token (KIP-342).
+	//
+	// Confluent Cloud needs those of the example.
+	Extensions []Extension `yaml:"extensions"` // e.g. [logicalCluster=lkc-1234, identityPoolId=pool-5678]
+	// KeytabFile is the keytab, which GSSAPI requires.
+	//
+	// tiergate reads it again when the old keys stop working, so a new keytab needs no restart.
+	KeytabFile File `yaml:"keytab_file"` // e.g. secrets/tiergate.keytab
+	// ServiceName is the brokers' `sasl.kerberos.service.name`, if it is not `kafka`.
+	//
+	// tiergate expects a broker's principal to be SERVICE_NAME/HOST, where HOST is the host to which it connects. If
+	// the KDC does not know that principal, tiergate tries the host's fully qualified name. It waits at most 10 s for
+	// the KDC.
+	ServiceName Text `yaml:"service_name"` // e.g. kafka
+	// Krb5ConfFile names the KDCs, in place of `KRB5_CONFIG` or `/etc/krb5.conf`.
+	Krb5ConfFile File `yaml:"krb5_conf_file"` // e.g. /etc/krb5.conf
 }
 
 // Password reads the password at each call, so that a changed one is used from the next

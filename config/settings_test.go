@@ -74,12 +74,13 @@ func TestSettingsHaveDefaults(t *testing.T) {
 		t.Fatal(err)
 	}
 	all := c.Settings()
-	for _, key := range Keys() {
-		if strings.HasPrefix(key, "listeners[]") || strings.HasPrefix(key, "clusters[]") || strings.HasPrefix(key, "monitor.") || strings.Contains(key, "tls.") {
+	for _, documented := range documentedKeys(t) {
+		key, want := documented.path(), documented.defaultValue
+		if strings.HasPrefix(key, "listeners[]") || strings.HasPrefix(key, "monitor.") || strings.Contains(key, "tls.") {
 			continue // in blocks that this file does not have
 		}
-		want := defaultOf(t, key)
-		if want != "none" && !slices.Contains(all, Setting{key, strings.Trim(want, "`"), true}) {
+		hasDefault := func(s Setting) bool { return s.Key == key && s.Default && withoutZeroUnits(s.Value) == want }
+		if want != "" && !slices.ContainsFunc(all, hasDefault) {
 			t.Errorf("%s: no setting %s", key, want)
 		}
 	}

@@ -7,11 +7,18 @@ import "strings"
 
 // TokenEndpointTLS is the TLS configuration for connections to a token endpoint. The fields are those of UpstreamTLS.
 type TokenEndpointTLS struct {
-	CAFile       File         `yaml:"ca_file"`
-	CertFile     File         `yaml:"cert_file"`
-	KeyFile      File         `yaml:"key_file"`
-	KeyAlias     Text         `yaml:"key_alias"`
-	CipherSuites cipherSuites `yaml:"cipher_suites"`
+	// CAFile has the endpoint's CAs, in place of the system's.
+	CAFile File `yaml:"ca_file"` // e.g. tls/idp-ca.pem
+	// CertFile is a client certificate for the endpoint.
+	CertFile File `yaml:"cert_file"` // e.g. tls/idp-client.pem
+	// KeyFile is the private key, unless `cert_file` contains it.
+	KeyFile File `yaml:"key_file"` // e.g. tls/idp-client.key
+	// KeyAlias selects a key of a key store.
+	//
+	// The default is the first key.
+	KeyAlias Text `yaml:"key_alias"` // e.g. tiergate
+	// CipherSuites lists the offered cipher suites.
+	CipherSuites cipherSuites `yaml:"cipher_suites"` // e.g. [default]
 	TLSPasswords
 }
 
