@@ -80,7 +80,7 @@ prometheusRule:
   enabled: false
   labels: {} # those that the ruleSelector of your Prometheus wants
   # Where your copy of tiergate's repository can be read. Each alert then gets the annotation
-  # runbook_url: BASE/docs/alerts.md#alertname.
+  # runbook_url, such as BASE/docs/alerts.md#tiergatedown.
   runbookBaseUrl: ""
 
 # The dashboard, as a ConfigMap for the sidecar of Grafana's chart. Enable it in one release only.
