@@ -161,5 +161,8 @@ func (c *Cluster) explainer() login.Explainer {
 	return login.Explainer{Names: c.opts.Names, Plaintext: c.opts.TLS == nil, SASL: c.opts.SASL, TLS: c.opts.Explain}
 }
 
+// Security returns how the service client connects to brokers.
+func (c *Cluster) Security() Security { return c.opts.Security }
+
 // Principal says who the service client is to brokers, and where that is set.
 func (c *Cluster) Principal() string { return c.explainer().Principal() }

@@ -4,10 +4,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"io"
 
 	"tiergate/cmd/tiergate/inspect/bootstrap"
 	"tiergate/cmd/tiergate/inspect/check"
+	"tiergate/cmd/tiergate/inspect/offsets"
 	"tiergate/internal/program"
 )
 
@@ -17,16 +21,27 @@ type CheckCmd struct {
 	Config          string `short:"c" placeholder:"FILE" help:"The configuration file, as an alternative to the argument."`
 	JSON            bool   `name:"json" help:"Print one JSON object."`
 	bootstrap.Flags `embed:""`
+	Through         check.Through `embed:"" group:"Verifying a running gateway"`
 }
 
 // Validate is called by kong.
 func (c *CheckCmd) Validate() error {
-	_, err := c.source()
-	return err
+	source, err := c.source()
+	if err != nil {
+		return err
+	}
+	return c.Through.ValidateFlags(source)
 }
 
 func (c *CheckCmd) source() (bootstrap.Source, error) {
-	return bootstrap.NewSource(c.Config, c.File, c.Flags, bootstrap.Ports{}, bootstrap.Features{})
+	flags := c.Flags
+	if c.Through.Address != "" && cmp.Or(c.Config, c.File) != "" {
+		if flags.CommandConfig != "" {
+			return bootstrap.Source{}, errors.New("the configuration file already has the login for the brokers: to connect to the gateway as a client, use --client-config")
+		}
+		flags.Forwards = bootstrap.Forwards{} // They apply only to the gateway's addresses.
+	}
+	return bootstrap.NewSource(c.Config, c.File, flags, bootstrap.Ports{}, bootstrap.Features{})
 }
 
 // Help returns the text for --help.
@@ -38,32 +53,69 @@ func (c *CheckCmd) Help() string {
 		`Only a line with "PROBLEM" changes the exit code. If the terminal is too small, some details are left out. ` +
 		`Output to a pipe is always complete.
 
-With --bootstrap-servers it checks only the brokers.
+With --bootstrap-servers it checks only the brokers. If that address is a gateway, a note says so. ` +
+		`In front of Kafka 4.2 or later, a gateway is recognized only if it rewrites addresses, and the user has DESCRIBE_CONFIGS on the cluster.
 
 With --json it prints an object with the keys ok, clusters (name, addresses, brokers, replication), problems, insecure, warnings and notes.
+
+With --through it verifies a running gateway instead, and only reads. It bootstraps at that address as a client does, ` +
+		`connects to every node at its advertised address, and finds addresses that bypass the gateway. ` +
+		`It then requests -6 for every partition, and compares the offset and the leader epoch with what the brokers themselves report ` +
+		`before and afterwards. So this machine must reach the brokers too. For Kafka 3.6 to 3.8, it reads __remote_log_metadata twice. ` +
+		`After an election it compares again, and a difference counts if it lasts for 1.5 s. ` +
+		`Behind a load balancer, it verifies the instances that its connections reach. ` +
+		`To verify a certain instance, lead the gateway's addresses there with --connect-to, which then also works with a file.
+
+--through uses the login and the client certificate that tiergate has for the brokers. It verifies the host names in the gateway's certificate, ` +
+		`and trusts the system's CAs, the brokers' CA, and the certificates in the listener's cert_file. The report says which of these it needed. ` +
+		`With --client-config it uses only the login and the trust store of that file.
+
+With --through and --json it prints an object with the keys ok, through, listener, cluster_id, trusted, login, ` +
+		`nodes (node_id, address, advertised_as, reached, compared), partitions (compared, wrong, not_compared, states), problems and notes. ` +
+		`states counts the partitions that were right, as partly_uploaded, nothing_uploaded, all_uploaded, empty, uploads_not_found_yet and not_tiered. ` +
+		`A value that is unknown or does not apply is null.
 
 Examples:
 
     tiergate check --bootstrap-servers kafka:9092
     tiergate check --config tiergate.yaml && tiergate serve --config tiergate.yaml
+    tiergate check tiergate.yaml --through kafka.example.com:9192
+    tiergate check -b kafka:9092 --through 127.0.0.1:9192 --topic 'orders-*'
 
 Exit codes:
 
-    0   no problem
+    0   no problem; with --through, at least one partition was compared
     1   the configuration is invalid
     2   a broker cannot be reached, has no port, shares its address with another one, or -6 is unsupported there;
         or the brokers belong to several clusters; or a certificate has expired;
         or clients would refuse the certificate of a listener;
         or a broker refuses a certificate of client_identity;
         or an ACL allows the address that tiergate connects from;
-        or tiergate's password or token would cross the network unencrypted
+        or tiergate's password or token would cross the network unencrypted;
+        with --through: a response or an address of the gateway is wrong,
+        or a partition could not be compared, or there is none
     64  invalid command line`
 }
 
-// Run checks the file and the brokers.
-func (c *CheckCmd) Run(ctx context.Context, streams *Streams) error {
+// checkReport is the result of either kind of check.
+type checkReport interface {
+	Print(io.Writer) error
+	PrintJSON(io.Writer) error
+	Problems() []string
+}
+
+func (c *CheckCmd) check(ctx context.Context, notes io.Writer) (checkReport, error) {
 	source, _ := c.source()
-	report, err := check.Run(ctx, source, build().Software(), streams.Err)
+	if c.Through.Address == "" {
+		return check.Run(ctx, source, build().Software(), notes)
+	}
+	return c.Through.Verify(ctx,
+		check.ThroughOptions{Source: source, Forwards: c.Forwards, Software: build().Software(), Topics: offsets.Topics, Notes: notes})
+}
+
+// Run checks the file and the brokers, or the gateway.
+func (c *CheckCmd) Run(ctx context.Context, streams *Streams) error {
+	report, err := c.check(ctx, streams.Err)
 	if err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@
 
 // Package oracle decides whether a response to ListOffsets with the timestamp -6 (KIP-1023) is right, from what the
 // brokers themselves report before the request and after the response. `tiergate check --through` and the load test use it.
+// Change has the rules, without I/O. Cluster sends the requests for one comparison of many partitions.
 //
 // It must not import rewrite/pendingupload, which computes -6 for the proxy. A mistake in either package then shows up as
 // a difference. The tests compare the rules with a model of brokers that support -6.

@@ -29,7 +29,7 @@ func (f Report) Problems() []string {
 
 // notes are what an operator should know but may intend.
 func (f Report) notes() []string {
-	return slices.Concat(f.each(Cluster.notes), f.insecureLogin, f.own, f.eachCertificate(Cluster.certificateNotes), expiring(f.Certificates, time.Now()))
+	return slices.Concat(f.each(Cluster.gatewayNotes), f.each(Cluster.notes), f.insecureLogin, f.own, f.eachCertificate(Cluster.certificateNotes), expiring(f.Certificates, time.Now()))
 }
 
 // each returns the lines of every cluster, each after the cluster's name if it has one.

@@ -51,6 +51,8 @@ type Cluster struct {
 	listErr error
 	// bare is that of the Report.
 	bare bool
+	// gateway says why the brokers of -b must be a gateway, or is empty.
+	gateway string
 	// servers are the bootstrap servers, if the broker list is known.
 	servers []upstream.BootstrapServer
 	// unverified names the brokers whose cluster id is not known.
@@ -100,6 +102,7 @@ func Run(ctx context.Context, source bootstrap.Source, software string, notes io
 	for _, one := range set.Clusters {
 		probed := probeBrokers(ctx, cfg, one)
 		probed.bare = found.bare
+		probed.gateway = probed.probeGateway(ctx, one, software)
 		probed.probeClusterIDs(ctx, current)
 		probed.probeHostACLs(ctx, one)
 		probed.identities = set.CheckIdentities(ctx, one, probed.reachable())

@@ -21,6 +21,9 @@ var unusedPorts = slices.Concat(
 	span(889, 899), span(916, 952), span(954, 980),
 )
 
+// IsRefusingPort reports whether an advertised port means that the node has no port at the proxy.
+func IsRefusingPort(port int32) bool { return slices.Contains(unusedPorts, port) }
+
 func span(first, last int32) (ports []int32) {
 	for port := first; port <= last; port++ {
 		ports = append(ports, port)
