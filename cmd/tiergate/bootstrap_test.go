@@ -115,7 +115,7 @@ func TestCheckOfTheMonitor(t *testing.T) {
 		"patterns are not regular expressions: * stands for any text, ? for any character\n"
 	for monitor, want := range map[string]string{
 		`{topics: ["ord*"]}`:                        "",
-		`{topics: ["ord*", "pay*"]}`:                "note: the upload monitor has no age of pending records for 1 topic, such as \"payments\": grant READ on the topics to the service client\n",
+		`{topics: ["ord*", "pay*"]}`:                `PROBLEM: User:tiergate lacks READ on the topic "payments", so the upload monitor cannot tell whether pending records are on time there` + "\n",
 		`{exclude_topics: ["c*", "p*", "s*"]}`:      "",
 		`{topics: [".*", orders, sessions, order]}`: `note: ".*"` + syntax + `note: "sessions"` + syntax + `note: "order"` + syntax,
 	} {
@@ -125,7 +125,8 @@ func TestCheckOfTheMonitor(t *testing.T) {
 			t.Fatal(err)
 		}
 		text, code := runCommand(t, "check", file)
-		if got := strings.Join(regexp.MustCompile(`(?m)^note: .*monitor.*\n`).FindAllString(text, -1), ""); got != want || code != program.ExitOK {
+		got := strings.Join(regexp.MustCompile(`(?m)^(PROBLEM: |note: .*monitor\.topics).*\n`).FindAllString(text, -1), "")
+		if got != want || (code == program.ExitOK) == strings.HasPrefix(want, "PROBLEM") {
 			t.Errorf("%s: exit code %d\n%swant\n%s", monitor, code, text, want)
 		}
 	}

@@ -93,9 +93,9 @@ func TestStatusAndCheckOfUnseenReplicas(t *testing.T) {
 	}
 
 	out, code := runCommand(t, "check", "--config", p.file())
-	for _, want := range []string{"WARNING: __remote_log_metadata has retention.bytes=5000.", `note: the upload monitor cannot see 1 topic, such as "payments"`} {
-		if code != program.ExitOK || !strings.Contains(out, want) || strings.Count(out, "WARNING") != 1 {
-			t.Errorf("exit code %d, want 0 and %q in\n%s", code, want, out)
+	for _, want := range []string{"WARNING: __remote_log_metadata has retention.bytes=5000.", `lacks DESCRIBE on the topic "payments", so the upload monitor cannot see`} {
+		if code != program.ExitIncomplete || !strings.Contains(out, want) || strings.Count(out, "WARNING") != 1 {
+			t.Errorf("exit code %d, want 2 and %q in\n%s", code, want, out)
 		}
 	}
 }

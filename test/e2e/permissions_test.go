@@ -5,11 +5,13 @@ package e2e
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -17,13 +19,16 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"tiergate/codec"
 	"tiergate/loadtest/rig/kafka"
 	"tiergate/test/kit/logstates"
 	"tiergate/test/kit/security"
 	"tiergate/test/kit/stand"
+	"tiergate/upstream/lookup"
 )
 
 const (
@@ -186,4 +191,315 @@ func (g *guard) wantRemedy(t *testing.T, ctx context.Context, remedy string) {
 	}))
 	_, err := g.Get(ctx, "/readyz")
 	must(t, err)
+}
+
+// TestPrintedACLs runs the commands that check prints with Kafka's own tool. The broker then shows that the ACLs suffice,
+// and that it denies a request of tiergate without each of them.
+func TestPrintedACLs(t *testing.T) {
+	stand.Tier(t, stand.CI)
+	t.Parallel()
+	t.Run(kafka.Kafka41, func(t *testing.T) { testPrintedACLs(t, kafka.Kafka41) })
+	t.Run(kafka.Kafka38, func(t *testing.T) {
+		stand.Tier(t, stand.Release)
+		testPrintedACLs(t, kafka.Kafka38)
+	})
+}
+
+// aclStand is a secured broker and an administrator's shell.
+type aclStand struct {
+	*secured
+	stand.Base
+}
+
+const (
+	aclAdmin        = "admin"
+	openTransaction = "open-transaction"
+)
+
+func testPrintedACLs(t *testing.T, version string) {
+	ctx, cancel := context.WithTimeout(realBrokers(t), 8*time.Minute)
+	defer cancel()
+	a := &aclStand{newSecured(t, ctx, version, withGSSAPI), stand.Base{T: t, Ctx: ctx}}
+	a.InstallCommands(jars(t, ctx, version), t.TempDir())
+	a.addUser(aclAdmin)
+	must(t, security.AllowCluster(ctx, a.cluster, aclAdmin, kadm.OpAlter))
+	must(t, os.WriteFile(filepath.Join(a.Commands, "admin.properties"), fmt.Appendf(nil, `security.protocol=SASL_PLAINTEXT
+sasl.mechanism=SCRAM-SHA-512
+sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username=%q password=%q;
+`, aclAdmin, passwordOf(aclAdmin)), 0o600))
+	a.beginTransaction()
+
+	const metadata, cluster = "TOPIC " + codec.RemoteLogMetadata, "CLUSTER kafka-cluster"
+	stand.Subtest(a, "no ACL", func(a *aclStand) {
+		on := side{listener: saslListener, mode: "auto", user: a.addUser("everything"), more: "monitor: {interval: 1s}\n"}
+		file := a.fileOf(on)
+		a.paste(file, on.user)
+		a.wantMonitored(on)
+		a.wantOnlyNeeded(file, on.user, "DESCRIBE "+cluster, "DESCRIBE TRANSACTIONAL_ID *",
+			"DESCRIBE_CONFIGS "+cluster, "DESCRIBE_CONFIGS TOPIC *", "READ TOPIC *")
+		a.wantDenyNamed(file, on.user)
+	})
+	stand.Subtest(a, "ACLs on one topic, and a monitor for a prefix", func(a *aclStand) {
+		user := a.addUser("prefix")
+		a.Must(security.Allow(ctx, a.cluster, user, a.topicIn(uploadedState), kadm.OpRead, kadm.OpDescribeConfigs))
+		file := a.write(fmt.Sprintf("upstream: {bootstrap_servers: [%q], sasl: {mechanism: SCRAM-SHA-256, username: %s, password_file: %q}}\n"+
+			"monitor: {topics: [%q]}\n", a.cluster.Node(nodeID).ListenerAddress(saslListener), user, a.file(user), openPrefix+"*"))
+		a.paste(file, user)
+		a.Must(security.Revoke(ctx, a.cluster, user, a.topicIn(uploadedState), kadm.OpRead, kadm.OpDescribeConfigs))
+		a.wantOnlyNeeded(file, user, "DESCRIBE "+cluster, "DESCRIBE TRANSACTIONAL_ID *", "DESCRIBE_CONFIGS "+cluster,
+			"DESCRIBE_CONFIGS "+metadata, "DESCRIBE_CONFIGS TOPIC "+openPrefix, "READ "+metadata, "READ TOPIC "+openPrefix)
+	})
+	stand.Subtest(a, "only -6", func(a *aclStand) {
+		on := side{listener: saslListener, mode: "auto", user: a.addUser("lookups")}
+		file := a.fileOf(on)
+		a.paste(file, on.user)
+		a.wantPending(a.guard(a.test(), ctx, on))
+		onMetadata := map[string]string{kafka.Kafka38: "READ ", kafka.Kafka41: "DESCRIBE "}[version] + metadata
+		a.wantOnlyNeeded(file, on.user, "DESCRIBE "+cluster, "DESCRIBE_CONFIGS "+cluster, "DESCRIBE_CONFIGS TOPIC *", onMetadata)
+	})
+	stand.Subtest(a, "principals", (*aclStand).wantPrincipals)
+	stand.Subtest(a, "super user", func(a *aclStand) {
+		out := a.Tiergate("check", a.write(fmt.Sprintf("upstream: {bootstrap_servers: [%q]}\nmonitor: {}\n", a.cluster.BootstrapServers()[0])))
+		if out.ExitCode != 0 || strings.Contains(out.Stdout, "ACL") || strings.Contains(out.Stdout, "note:") {
+			a.T.Errorf("%v\nwant nothing about ACLs", out)
+		}
+	})
+}
+
+func (a *aclStand) addUser(name string) string {
+	a.Must(security.AddScramUser(a.Ctx, a.cluster, name, passwordOf(name)))
+	a.Must(os.WriteFile(a.file(name), []byte(passwordOf(name)), 0o600))
+	a.Await("the user "+name, func(ctx context.Context) error { return a.clientOf(name).Ping(ctx) })
+	return name
+}
+
+func (a *aclStand) clientOf(user string) *kgo.Client {
+	client, err := kgo.NewClient(kgo.SeedBrokers(a.cluster.Node(nodeID).ListenerAddress(saslListener)),
+		kgo.SASL(scram.Auth{User: user, Pass: passwordOf(user)}.AsSha512Mechanism()))
+	a.Must(err)
+	a.T.Cleanup(client.Close)
+	return client
+}
+
+// beginTransaction leaves a transaction open, in a topic without remote storage.
+func (a *aclStand) beginTransaction() {
+	client, err := kgo.NewClient(kgo.SeedBrokers(a.cluster.BootstrapServers()...), kgo.TransactionalID(openTransaction), kgo.TransactionTimeout(10*time.Minute))
+	a.Must(err)
+	a.T.Cleanup(client.Close)
+	a.Must(client.BeginTransaction())
+	a.Must(client.ProduceSync(a.Ctx, &kgo.Record{Topic: a.topicIn(logstates.NotTiered)}).FirstErr())
+}
+
+func (a *aclStand) topicIn(state string) string { return a.logIn(a.test(), state).Topic }
+
+func (a *aclStand) test() *testing.T { return a.T.(*testing.T) }
+
+func (a *aclStand) write(text string) string {
+	file := filepath.Join(a.T.TempDir(), "file")
+	a.Must(os.WriteFile(file, []byte(text), 0o600))
+	return file
+}
+
+func (a *aclStand) fileOf(on side) string {
+	yaml, _, _ := a.config(a.test(), on)
+	return a.write(yaml)
+}
+
+// checked is a part of the output of check --json.
+type checked struct {
+	OK              bool
+	Problems, Notes []string
+	Clusters        []struct {
+		ACLs struct {
+			Principal string
+			Commands  []string
+			Missing   []struct {
+				Operation string
+				Type      string `json:"resource_type"`
+				Name      string `json:"resource_name"`
+			}
+		}
+	}
+}
+
+func (c checked) missing() (acls []string) {
+	for _, m := range c.Clusters[0].ACLs.Missing {
+		acls = append(acls, m.Operation+" "+m.Type+" "+m.Name)
+	}
+	return acls
+}
+
+func (a *aclStand) check(args ...string) (c checked) {
+	out := a.Tiergate(append([]string{"check", "--json"}, args...)...)
+	if err := json.Unmarshal([]byte(out.Stdout), &c); err != nil || len(c.Clusters) != 1 {
+		a.T.Fatalf("%v: %v", err, out)
+	}
+	return c
+}
+
+// awaitClean waits because a broker applies an ACL after the controller has confirmed it.
+func (a *aclStand) awaitClean(file string) {
+	a.Await("a check without problems and notes", func(context.Context) error {
+		if c := a.check(file); !c.OK || len(c.Notes) > 0 || len(c.missing()) > 0 {
+			return fmt.Errorf("%+v", c)
+		}
+		return nil
+	})
+}
+
+// paste runs the printed commands once.
+func (a *aclStand) paste(file, user string) {
+	out := a.WantExit(2, "tiergate check "+file)
+	commands := regexp.MustCompile(`kafka-acls\.sh --bootstrap-server .*`).FindAllString(out, -1)
+	if acls := a.check(file).Clusters[0].ACLs; !slices.Equal(acls.Commands, commands) || acls.Principal != "User:"+user {
+		a.T.Fatalf("the JSON has %+v, want the same commands for %s", acls, user)
+	}
+	a.WantExit(0, strings.Join(commands, " && "))
+	a.awaitClean(file)
+}
+
+func (a *aclStand) wantPending(g *guard) {
+	conn := dial(a.test(), a.Ctx, g.node)
+	_, err := conn.Authenticate(a.Ctx, kafka.SASLHandshakeV1, mechanisms(alice, passwordOf(alice))[1])
+	a.Must(err)
+	disk, err := a.logIn(a.test(), uploadedState).Disk()
+	a.Must(err)
+	a.awaitPending(a.test(), a.Ctx, conn, fmt.Sprint(disk.HighestUploaded()+1), "0", "-1")
+}
+
+func (a *aclStand) wantMonitored(on side) {
+	g := a.guard(a.test(), a.Ctx, on)
+	a.wantPending(g)
+	a.Await("a verdict on both tiered topics", func(ctx context.Context) error {
+		page, err := g.Get(ctx, "/status")
+		if headline, _, _ := strings.Cut(page, "</section>"); err == nil && !strings.Contains(headline, "The uploads of 2 partitions are on time.") {
+			return errors.New(headline[max(0, len(headline)-600):])
+		}
+		return err
+	})
+	if log := g.LogTail(); strings.Contains(log, "grant") || strings.Contains(log, "DESCRIBE") {
+		a.T.Errorf("the log asks for an ACL:\n%s", log)
+	}
+}
+
+// wantOnlyNeeded takes each of a user's ACLs away in turn. The broker must then deny the request for which it was granted,
+// and check must print that ACL and no other.
+func (a *aclStand) wantOnlyNeeded(file, user string, want ...string) {
+	filter := kadm.NewACLs().Allow("User:" + user).AllowHosts().AnyResource().ResourcePatternType(kadm.ACLPatternAny).Operations(kadm.OpAny)
+	described, err := a.cluster.Admin().DescribeACLs(a.Ctx, filter)
+	a.Must(err)
+	client := a.clientOf(user)
+	var got []string
+	for _, acl := range described[0].Described {
+		name := fmt.Sprintf("%v %v %s", acl.Operation, acl.Type, acl.Name)
+		got = append(got, name)
+		isDenied := func(ctx context.Context) bool { return a.isDenied(ctx, client, acl) }
+		a.Await("the request that needs "+name, func(ctx context.Context) error { return failUnless(!isDenied(ctx)) })
+
+		a.deleteACL(acl)
+		a.Await("a denial without "+name, func(ctx context.Context) error { return failUnless(isDenied(ctx)) })
+		if missing := a.check(file).missing(); !slices.Equal(missing, []string{name}) {
+			a.T.Errorf("without %s, check prints %q", name, missing)
+		}
+		a.createACL(acl)
+		a.Await(name, func(ctx context.Context) error { return failUnless(!isDenied(ctx)) })
+	}
+	if !slices.Equal(slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(want))) {
+		a.T.Errorf("the broker has the ACLs %q, want %q", got, want)
+	}
+}
+
+// isDenied sends a request of tiergate that needs an ACL.
+func (a *aclStand) isDenied(ctx context.Context, client *kgo.Client, acl kadm.DescribedACL) bool {
+	topic := a.topicIn(localState)
+	if acl.Name == codec.RemoteLogMetadata {
+		topic = acl.Name
+	}
+	broker, first := client.Broker(nodeID), []lookup.Partition{{Topic: topic}}
+	var err error
+	switch {
+	case acl.Type == kmsg.ACLResourceTypeTransactionalId:
+		all, err := a.cluster.Admin().DescribeTransactions(ctx, openTransaction)
+		a.Must(err)
+		return len(lookup.OpenTransactions(ctx, client, []int64{all[openTransaction].ProducerID})) == 0
+	case acl.Type == kmsg.ACLResourceTypeCluster && acl.Operation == kadm.OpDescribe:
+		_, err = lookup.LogDirs(ctx, broker, nil)
+	case acl.Type == kmsg.ACLResourceTypeCluster:
+		resp, failed := lookup.ConfigsRequest(kmsg.ConfigResourceTypeBroker, []string{fmt.Sprint(nodeID)}).RequestWith(ctx, broker)
+		a.Must(failed)
+		err = kerr.ErrorForCode(resp.Resources[0].ErrorCode)
+	case acl.Operation == kadm.OpDescribeConfigs:
+		configs, _ := lookup.TopicConfigs(ctx, broker, []string{topic})
+		err = configs[topic].Err
+	case acl.Operation == kadm.OpDescribe:
+		resp, failed := lookup.Metadata(ctx, broker, []string{topic})
+		a.Must(failed)
+		err = kerr.ErrorForCode(resp.Topics[0].ErrorCode)
+	default:
+		topics, failed := a.cluster.Admin().ListTopicsWithInternal(ctx, topic)
+		a.Must(failed)
+		_, err = lookup.FetchOneBatch(ctx, broker, topics[topic].ID, lookup.Rows(first, 0)[0])
+	}
+	return errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.ClusterAuthorizationFailed)
+}
+
+func (a *aclStand) createACL(acl kadm.DescribedACL) {
+	req := kmsg.NewPtrCreateACLsRequest()
+	req.Creations = []kmsg.CreateACLsRequestCreation{{
+		ResourceType: acl.Type, ResourceName: acl.Name, ResourcePatternType: acl.Pattern,
+		Principal: acl.Principal, Host: acl.Host, Operation: acl.Operation, PermissionType: acl.Permission,
+	}}
+	resp, err := req.RequestWith(a.Ctx, a.clientOf(aclAdmin))
+	a.Must(err)
+	a.Must(kerr.ErrorForCode(resp.Results[0].ErrorCode))
+}
+
+func (a *aclStand) deleteACL(acl kadm.DescribedACL) {
+	req := kmsg.NewPtrDeleteACLsRequest()
+	req.Filters = []kmsg.DeleteACLsRequestFilter{{
+		ResourceType: acl.Type, ResourceName: &acl.Name, ResourcePatternType: acl.Pattern,
+		Principal: &acl.Principal, Host: &acl.Host, Operation: acl.Operation, PermissionType: acl.Permission,
+	}}
+	resp, err := req.RequestWith(a.Ctx, a.clientOf(aclAdmin))
+	a.Must(err)
+	a.Must(kerr.ErrorForCode(resp.Results[0].ErrorCode))
+}
+
+// wantDenyNamed hides a topic from a user who has all ACLs.
+func (a *aclStand) wantDenyNamed(file, user string) {
+	deny := kadm.DescribedACL{
+		Principal: "User:" + user, Host: "*", Type: kmsg.ACLResourceTypeTopic, Name: a.topicIn(localState),
+		Pattern: kadm.ACLPatternLiteral, Operation: kadm.OpAll, Permission: kmsg.ACLPermissionTypeDeny,
+	}
+	a.createACL(deny)
+	a.Await("the DENY ACL as a problem, without a command", func(context.Context) error {
+		c := a.check(file)
+		if !strings.Contains(strings.Join(c.Problems, "\n"), "no ALLOW ACL overrides DENY User:"+user) || len(c.missing()) > 0 {
+			return fmt.Errorf("%+v", c)
+		}
+		return nil
+	})
+	a.Try("tiergate check " + file)
+	a.deleteACL(deny)
+	a.awaitClean(file)
+}
+
+// wantPrincipals uses logins whose principal is not in the configuration. The broker's default rule removes the realm of Kerberos.
+func (a *aclStand) wantPrincipals() {
+	token, err := a.issuer.token("subject-of-the-token")
+	a.Must(err)
+	trust := fmt.Sprintf("ca_file: %q", a.file("ca.pem"))
+	krb5 := strings.TrimPrefix(a.kdc.JVM()[0], "-Djava.security.krb5.conf=")
+	keytab := regexp.MustCompile(`keyTab="(.*?)" .*principal="(.*?)"`).FindStringSubmatch(a.kdc.JAAS(alice))
+	for _, c := range []struct{ listener, keys, want string }{
+		{saslListener, fmt.Sprintf("sasl: {mechanism: PLAIN, username: alice, password_file: %q}", a.write(passwordOf(alice))), alice},
+		{mutualListener, fmt.Sprintf("tls: {%s, cert_file: %q, key_file: %q}", trust, a.file("gate.pem"), a.file("gate.key")), "CN=" + serviceUser},
+		{tokenListener, fmt.Sprintf("tls: {%s}, sasl: {mechanism: OAUTHBEARER, token_file: %q}", trust, a.write(token)), "subject-of-the-token"},
+		{saslListener, fmt.Sprintf("sasl: {mechanism: GSSAPI, username: %q, keytab_file: %q, krb5_conf_file: %q}", keytab[2], keytab[1], krb5), alice},
+	} {
+		got := a.check(a.write(fmt.Sprintf("upstream: {bootstrap_servers: [%q], %s}\nmonitor: {}\n", a.cluster.Node(nodeID).ListenerAddress(c.listener), c.keys)))
+		if got.Clusters[0].ACLs.Principal != "User:"+c.want {
+			a.T.Errorf("%s: got %+v, want User:%s", c.keys, got, c.want)
+		}
+	}
 }

@@ -28,9 +28,10 @@ type configAccess struct {
 	err error
 }
 
-// computes reports whether tiergate computes -6 for a broker of a cluster whose broker list is known.
+// computes reports whether tiergate computes -6 for the clients of a broker, in a cluster whose broker list is known.
 func (b Cluster) computes() bool {
-	return b.listErr == nil && slices.ContainsFunc(b.rows(), func(r brokerRow) bool {
+	onlyMonitors := len(b.Listeners) == 0 && b.Monitor != nil
+	return b.listErr == nil && !onlyMonitors && slices.ContainsFunc(b.rows(), func(r brokerRow) bool {
 		by, _ := supportOf(r.Capability, b.EarliestPendingUpload)
 		return by == Synthesised
 	})

@@ -71,7 +71,7 @@ func (b Cluster) problems() []string {
 		}
 		named[r.Address()] = name
 	}
-	list = slices.Concat(list, b.indistinct, b.identityProblems(), b.configProblems(), b.accessProblems())
+	list = slices.Concat(list, b.indistinct, b.identityProblems(), b.configProblems(), b.missing.problems, b.accessProblems())
 	var first upstream.BootstrapServer
 	for _, s := range b.servers {
 		switch {
@@ -199,7 +199,7 @@ func (b Cluster) notes() []string {
 	if b.risksErr != nil {
 		list = append(list, b.risksErr.Error())
 	}
-	list = slices.Concat(list, b.unverified, b.monitor, b.bypasses(), b.identityNotes(), b.accessNotes())
+	list = slices.Concat(list, b.unverified, b.missing.notes, b.monitor, b.bypasses(), b.identityNotes(), b.accessNotes())
 	if kinds[Native] && kinds[Synthesised] {
 		list = append(list, "some brokers support -6 and some do not, as during a rolling upgrade; tiergate decides this per connection")
 	}

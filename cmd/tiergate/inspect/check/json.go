@@ -7,6 +7,8 @@ import (
 	"encoding/json"
 	"io"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"tiergate/cmd/tiergate/server/listeners"
 	"tiergate/codec"
 	"tiergate/internal/program"
@@ -28,6 +30,24 @@ type clusterJSON struct {
 	Addresses   []addressJSON `json:"addresses"`
 	Brokers     []brokerJSON  `json:"brokers"`
 	Replication []string      `json:"replication"`
+	ACLs        aclsJSON      `json:"acls"`
+}
+
+// aclsJSON has the ACLs that the service client lacks. Principal is looked up only if it lacks one.
+type aclsJSON struct {
+	Principal *string     `json:"principal"`
+	Missing   []grantJSON `json:"missing"`
+	Commands  []string    `json:"commands"`
+	Cautions  []string    `json:"cautions"`
+}
+
+// grantJSON has Kafka's names, such as DESCRIBE_CONFIGS, TOPIC and PREFIXED.
+type grantJSON struct {
+	Operation    string    `json:"operation"`
+	ResourceType string    `json:"resource_type"`
+	ResourceName string    `json:"resource_name"`
+	PatternType  string    `json:"pattern_type"`
+	NeededBy     []feature `json:"needed_by"`
 }
 
 // addressJSON has the keys of the map in a JSON log.
@@ -60,7 +80,7 @@ func (f Report) PrintJSON(w io.Writer) error {
 	all.OK = len(all.Problems) == 0
 	all.Warnings = printable(f.risks())
 	for _, c := range f.Clusters {
-		one := clusterJSON{Name: string(c.Name), Addresses: []addressJSON{}, Brokers: []brokerJSON{}, Replication: []string{}}
+		one := clusterJSON{Name: string(c.Name), Addresses: []addressJSON{}, Brokers: []brokerJSON{}, Replication: []string{}, ACLs: c.aclsJSON()}
 		if !f.bare {
 			one.Replication = printable(c.replicaLines())
 		}
@@ -75,6 +95,22 @@ func (f Report) PrintJSON(w io.Writer) error {
 	out := json.NewEncoder(w)
 	out.SetIndent("", "  ")
 	return out.Encode(all)
+}
+
+func (b Cluster) aclsJSON() aclsJSON {
+	all := aclsJSON{Missing: []grantJSON{}, Commands: printable(b.grantCommands()), Cautions: printable(b.missing.cautions())}
+	if name := b.missing.principal.name; name != "" {
+		all.Principal = new(program.Printable(name))
+	}
+	for _, g := range b.missing.grants {
+		pattern := kmsg.ACLResourcePatternTypeLiteral
+		if g.resource.prefixed {
+			pattern = kmsg.ACLResourcePatternTypePrefixed
+		}
+		all.Missing = append(all.Missing,
+			grantJSON{g.operation.String(), g.resource.kind.String(), program.Printable(g.resource.name), pattern.String(), g.features})
+	}
+	return all
 }
 
 func (r brokerRow) json(mode rewrite.PendingUpload) brokerJSON {

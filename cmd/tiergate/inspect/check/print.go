@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"tiergate/cmd/tiergate/server/listeners"
+	"tiergate/cmd/tiergate/shell"
 	"tiergate/config"
 	"tiergate/internal/output"
 	"tiergate/internal/program"
@@ -41,7 +42,7 @@ func (f Report) text(size output.Size) string {
 	if !size.Fits(tables.String()) {
 		return f.summary(size)
 	}
-	return tables.String() + size.Wrap(f.verdict())
+	return tables.String() + size.Wrap(f.verdict()) + f.next(size)
 }
 
 const (
@@ -71,7 +72,7 @@ func (f Report) summary(size output.Size) string {
 		}
 	}
 	above = size.Wrap(above + heading)
-	below = size.Wrap(below + "For all details, use --json or a pipe.\n" + f.verdict())
+	below = size.Wrap(below+"For all details, use --json or a pipe.\n"+f.verdict()) + f.next(size)
 	if room := max(size.Room(above+below)-1, minBrokers+1); len(brokers) > room {
 		slices.SortStableFunc(brokers, func(a, b namedBroker) int { return cmp.Compare(a.rank(), b.rank()) })
 		below = size.Wrap(more(brokers[room-1:])) + below
@@ -164,11 +165,22 @@ func (f Report) verdict() string {
 	if text != "" {
 		text = "\n" + text
 	}
-	text += "\n" + conclusion(problems, f.risks(), notes) + "\n"
-	if f.bare && len(problems) == 0 {
-		text += "Next: \"tiergate serve\" or \"tiergate init\", with the same flags.\n"
+	return text + "\n" + conclusion(problems, f.risks(), notes) + "\n"
+}
+
+// next returns what to do after the verdict. Its commands are never wrapped.
+func (f Report) next(size output.Size) string {
+	var steps []shell.Step
+	for _, c := range f.Clusters {
+		steps = append(steps, c.grantSteps()...)
 	}
-	return text
+	switch {
+	case len(steps) > 0:
+		return "\n" + shell.Printer{Size: size}.Text(append(steps, shell.Step{Do: shell.Again, Text: "Run this check again."}))
+	case f.bare && len(f.Problems()) == 0:
+		return size.Wrap("Next: \"tiergate serve\" or \"tiergate init\", with the same flags.\n")
+	}
+	return ""
 }
 
 func labelled(label string, lines []string) (text string) {

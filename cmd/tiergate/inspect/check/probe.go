@@ -73,6 +73,9 @@ type Cluster struct {
 	// identities are the tests of upstream.tls.client_identity.
 	identities []clusters.IdentityCheck
 	hostACLs   hostACLs
+	// login is that of the service client, and missing are the ACLs that it lacks.
+	login   credential
+	missing missingACLs
 }
 
 // Run checks a configuration and the brokers of its clusters. software is the version that is sent to the brokers.
@@ -104,7 +107,8 @@ func Run(ctx context.Context, source bootstrap.Source, software string, notes io
 		probed.bare = found.bare
 		probed.gateway = probed.probeGateway(ctx, one, software)
 		probed.probeClusterIDs(ctx, current)
-		probed.probeHostACLs(ctx, one)
+		probed.login = credentialOf(one.Upstream, loaded.Login)
+		probed.probeACLs(ctx, one)
 		probed.identities = set.CheckIdentities(ctx, one, probed.reachable())
 		found.Clusters = append(found.Clusters, probed)
 	}
@@ -117,9 +121,6 @@ func probeBrokers(ctx context.Context, cfg *config.Config, of *clusters.Cluster)
 	found.replicas = probeReplicas(ctx, of, found.direct)
 	if found.listErr == nil {
 		found.servers = of.Brokers.BootstrapServers(ctx)
-	}
-	if found.listErr == nil && of.Cluster.Monitor != nil {
-		found.monitor = probeMonitor(ctx, of)
 	}
 	if found.listErr == nil {
 		found.probeRestore(ctx, of)

@@ -13,11 +13,16 @@ import (
 	"tiergate/upstream/survey"
 )
 
+// mayTier reports whether a broker that has responded has tiered storage, or may have it.
+func (b Cluster) mayTier() bool {
+	return slices.ContainsFunc(b.nodes, func(c upstream.Capability) bool {
+		return c.Err == nil && c.RemoteStorage != codec.RemoteStorageDisabled
+	})
+}
+
 // probeRestore finds out whether __remote_log_metadata can be lost, unless no broker has tiered storage.
 func (b *Cluster) probeRestore(ctx context.Context, of *clusters.Cluster) {
-	if !slices.ContainsFunc(b.nodes, func(c upstream.Capability) bool {
-		return c.Err == nil && c.RemoteStorage != codec.RemoteStorageDisabled
-	}) {
+	if !b.mayTier() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, monitorTime)

@@ -9,10 +9,8 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/cmd/tiergate/server/clusters"
 )
@@ -30,26 +28,30 @@ type hostACL struct {
 }
 
 // probeHostACLs compares the ACLs with the addresses from which this machine reaches the brokers.
-func (b *Cluster) probeHostACLs(ctx context.Context, of *clusters.Cluster) {
-	if len(of.Listeners) == 0 || b.listErr != nil {
-		return
-	}
+func (b *Cluster) probeHostACLs(ctx context.Context, of *clusters.Cluster, a *authorization) {
 	ctx, cancel := context.WithTimeout(ctx, monitorTime)
 	defer cancel()
-	acls, err := listHostACLs(ctx, of)
-	var own []netip.Addr
+	var acls []hostACL
+	for _, one := range a.acls {
+		if one.host != wildcard {
+			host, _ := netip.ParseAddr(one.host)
+			acls = append(acls, hostACL{text: one.String(), allows: one.allows, host: host})
+		}
+	}
+	err := a.aclsErr
 	if len(acls) > 0 {
-		own, err = b.sourceAddresses(ctx, of)
+		a.own, err = b.sourceAddresses(ctx, of)
 	}
 
 	const unchecked = "it is unknown whether an ACL for a host applies to all clients of tiergate: "
 	switch {
+	case len(of.Listeners) == 0, errors.Is(err, kerr.SecurityDisabled):
 	case errors.Is(err, kerr.ClusterAuthorizationFailed):
 		b.hostACLs.notes = []string{unchecked + "grant DESCRIBE on the cluster to the service client, or read the ACLs with kafka-acls.sh --list"}
 	case err != nil:
 		b.hostACLs.notes = []string{unchecked + err.Error()}
 	default:
-		b.hostACLs = judgeHostACLs(acls, own)
+		b.hostACLs = judgeHostACLs(acls, a.own)
 	}
 }
 
@@ -72,37 +74,6 @@ func judgeHostACLs(acls []hostACL, own []netip.Addr) (found hostACLs) {
 			andMore(slices.Sorted(slices.Values(others))))}
 	}
 	return found
-}
-
-// listHostACLs returns none if the cluster has no authorizer.
-func listHostACLs(ctx context.Context, of *clusters.Cluster) ([]hostACL, error) {
-	req := kmsg.NewPtrDescribeACLsRequest()
-	req.ResourceType = kmsg.ACLResourceTypeAny
-	req.ResourcePatternType = kmsg.ACLResourcePatternTypeAny
-	req.Operation = kmsg.ACLOperationAny
-	req.PermissionType = kmsg.ACLPermissionTypeAny
-	response, err := of.Brokers.Request(ctx, -1, req)
-	if err != nil {
-		return nil, err
-	}
-	resp := response.(*kmsg.DescribeACLsResponse)
-	if resp.ErrorCode == kerr.SecurityDisabled.Code {
-		return nil, nil
-	}
-
-	var acls []hostACL
-	for _, r := range resp.Resources {
-		for _, acl := range r.ACLs {
-			if acl.Host == "*" {
-				continue
-			}
-			host, _ := netip.ParseAddr(acl.Host)
-			text := fmt.Sprintf("%v %s from %s to %v on %s %q",
-				acl.PermissionType, acl.Principal, acl.Host, acl.Operation, strings.ToLower(r.ResourceType.String()), r.ResourceName)
-			acls = append(acls, hostACL{text: text, allows: acl.PermissionType == kmsg.ACLPermissionTypeAllow, host: host})
-		}
-	}
-	return acls, kerr.ErrorForCode(resp.ErrorCode)
 }
 
 // sourceAddresses returns the local addresses of connections to the brokers that sessions use.

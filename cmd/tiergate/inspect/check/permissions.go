@@ -1,0 +1,179 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package check
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/cmd/tiergate/server/clusters"
+	"tiergate/codec"
+	"tiergate/upstream"
+	"tiergate/upstream/lookup"
+)
+
+// This file finds out what the service client may do. The brokers' responses decide that, and not the list of ACLs, which
+// the client may not be allowed to read, and which shows neither super users nor the rules of another authorizer.
+
+// permissionsTime bounds all requests about the permissions in one cluster.
+const permissionsTime = 2 * monitorTime
+
+// authorization is what the brokers have shown of the service client's permissions.
+type authorization struct {
+	principal principal
+	// denied has permissions on single resources.
+	denied map[permission]bool
+	// unrestricted has the topics that the service client may even delete. That is usual for topics without any ACL, if
+	// the brokers have allow.everyone.if.no.acl.found=true.
+	unrestricted map[resource]bool
+	// acls are those of the cluster, unless aclsErr says why they could not be listed.
+	acls    []acl
+	aclsErr error
+	// own are the addresses from which tiergate connects. They are known only if an ACL names a host.
+	own []netip.Addr
+}
+
+// probeACLs checks the ACLs for hosts, and finds the permissions that the configuration needs and lacks.
+func (b *Cluster) probeACLs(ctx context.Context, of *clusters.Cluster) {
+	if b.listErr != nil {
+		return
+	}
+	a := &authorization{denied: map[permission]bool{}, unrestricted: map[resource]bool{}}
+	a.acls, a.aclsErr = listACLs(ctx, of)
+	b.probeHostACLs(ctx, of, a)
+	if errors.Is(a.aclsErr, kerr.SecurityDisabled) && b.Monitor == nil {
+		return
+	}
+	if err := b.probePermissions(ctx, of, a); err != nil {
+		b.missing.problems = []string{"it is unknown whether the service client has the ACLs that it needs: " + err.Error()}
+	}
+}
+
+func (b *Cluster) probePermissions(ctx context.Context, of *clusters.Cluster, a *authorization) error {
+	ctx, cancel := context.WithTimeout(ctx, permissionsTime)
+	defer cancel()
+	client, err := of.Brokers.NewClient()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	known, err := listTopics(ctx, of, client)
+	if err != nil {
+		return err
+	}
+	if b.Monitor != nil {
+		b.monitor = unmatched(b.Monitor, known)
+	}
+
+	if err := a.testTopics(ctx, client, known.visible, b.needs(known)); err != nil {
+		return err
+	}
+	a.testCluster(b.reachable())
+	if brokers := b.reachable(); b.Monitor != nil && len(brokers) > 0 && brokers[0].NodeID >= 0 {
+		if err := a.testTransactions(ctx, client.Broker(int(brokers[0].NodeID))); err != nil {
+			b.monitor = append(b.monitor, "it is unknown whether the upload monitor may describe transactions: "+err.Error())
+		}
+	}
+	_, isVisible := known.visible[codec.RemoteLogMetadata]
+	known.lacksMetadataTopic = !isVisible && !a.denied[permission{kmsg.ACLOperationDescribe, metadataTopic}]
+	known.incomplete = known.incomplete || a.denied[permission{kmsg.ACLOperationDescribe, theCluster}]
+
+	needs := slices.DeleteFunc(b.needs(known), func(n need) bool { return len(a.deniedOf(n)) == 0 })
+	if len(needs) > 0 {
+		a.principal = principalOf(ctx, client, b.login)
+		b.missing = a.judge(needs, known)
+	}
+	return nil
+}
+
+// testTopics tests the topics and the samples of needs. No record is fetched, since the brokers report the permissions (KIP-430).
+func (a *authorization) testTopics(ctx context.Context, client kmsg.Requestor, visible map[string]kmsg.MetadataResponseTopic, needs []need) error {
+	others := map[string]bool{}
+	for _, n := range needs {
+		for _, r := range n.tested() {
+			if _, isVisible := visible[r.name]; r.kind == kmsg.ACLResourceTypeTopic && !isVisible {
+				others[r.name] = true
+			}
+		}
+	}
+	topics := slices.Collect(maps.Values(visible))
+	if len(others) > 0 {
+		req := lookup.MetadataRequest(slices.Sorted(maps.Keys(others)))
+		req.IncludeTopicAuthorizedOperations = true
+		resp, err := req.RequestWith(ctx, client)
+		if err != nil {
+			return err
+		}
+		topics = append(topics, resp.Topics...)
+	}
+
+	var hidden []string
+	for _, t := range topics {
+		if t.Topic == nil {
+			continue
+		}
+		on := topic(*t.Topic)
+		if t.ErrorCode == kerr.TopicAuthorizationFailed.Code {
+			hidden = append(hidden, on.name)
+			a.denied[permission{kmsg.ACLOperationDescribe, on}] = true
+			a.denied[permission{kmsg.ACLOperationRead, on}] = true // READ would imply DESCRIBE.
+			continue
+		}
+		a.denied[permission{kmsg.ACLOperationRead, on}] = lookup.Denies(t, kmsg.ACLOperationRead)
+		a.denied[permission{kmsg.ACLOperationDescribeConfigs, on}] = lookup.Denies(t, kmsg.ACLOperationDescribeConfigs)
+		a.unrestricted[on] = !lookup.Denies(t, kmsg.ACLOperationDelete)
+	}
+
+	// DESCRIBE_CONFIGS works without DESCRIBE.
+	configs, err := lookup.TopicConfigs(ctx, client, hidden, "remote.storage.enable")
+	for name, config := range configs {
+		a.denied[permission{kmsg.ACLOperationDescribeConfigs, topic(name)}] = errors.Is(config.Err, kerr.TopicAuthorizationFailed)
+	}
+	return err
+}
+
+// testCluster uses the responses that check has got anyway.
+func (a *authorization) testCluster(brokers []upstream.Capability) {
+	a.denied[permission{kmsg.ACLOperationDescribe, theCluster}] = errors.Is(a.aclsErr, kerr.ClusterAuthorizationFailed)
+	a.denied[permission{kmsg.ACLOperationDescribeConfigs, theCluster}] = slices.ContainsFunc(brokers, func(c upstream.Capability) bool {
+		return errors.Is(c.RemoteStorageErr, kerr.ClusterAuthorizationFailed)
+	})
+}
+
+// testTransactions needs a single broker, because a search for the coordinator would create __transaction_state.
+func (a *authorization) testTransactions(ctx context.Context, broker kmsg.Requestor) error {
+	sample := allTransactions.sample()
+	req := kmsg.NewPtrDescribeTransactionsRequest()
+	req.TransactionalIDs = []string{sample.name}
+	resp, err := req.RequestWith(ctx, broker)
+	if err != nil {
+		return err
+	}
+	for _, t := range resp.TransactionStates {
+		a.denied[permission{kmsg.ACLOperationDescribe, sample}] = t.ErrorCode == kerr.TransactionalIDAuthorizationFailed.Code
+	}
+	return nil
+}
+
+// tested returns the single resources that show whether a need is met.
+func (n need) tested() []resource {
+	all := []resource{n.resource.sample()}
+	for _, name := range n.topics {
+		if topic(name) != all[0] {
+			all = append(all, topic(name))
+		}
+	}
+	return all
+}
+
+// deniedOf returns the single resources for which a need is not met.
+func (a *authorization) deniedOf(n need) []resource {
+	return slices.DeleteFunc(n.tested(), func(r resource) bool { return !a.denied[permission{n.operation, r}] })
+}

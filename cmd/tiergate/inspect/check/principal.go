@@ -1,0 +1,105 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package check
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/config"
+	"tiergate/upstream/login"
+)
+
+// principal is who the service client is in ACLs.
+type principal struct {
+	// name has the form User:tiergate. It is empty if it is unknown.
+	name string
+	// caution is what an operator must know before granting anything to it, or "".
+	caution string
+	// usesIAM is true if IAM policies decide, and ACLs have no effect.
+	usesIAM bool
+}
+
+const (
+	anonymous = "User:ANONYMOUS"
+	anyUser   = "User:" + wildcard
+	// placeholder stands for an unknown principal. It has no type, so kafka-acls.sh refuses a command that still has it.
+	placeholder = "PRINCIPAL"
+)
+
+// credential is what is known about the service client's login without a broker.
+type credential struct {
+	mechanism login.Mechanism
+	// user is empty for a delegation token, whose principal is that of its owner.
+	user string
+	// shared is true if the clients of the listeners connect with tiergate's certificate.
+	shared bool
+}
+
+// credentialOf takes the login from the configuration, or else from the flags.
+func credentialOf(of config.Upstream, flags login.Login) credential {
+	switch {
+	case of.SASL != nil:
+		return credential{mechanism: login.Mechanism(of.SASL.Mechanism), user: string(of.SASL.Username)}
+	case flags.SASL == nil:
+		return credential{shared: of.TLS != nil && of.TLS.ShareIdentity}
+	case flags.SASL.DelegationToken:
+		return credential{mechanism: flags.SASL.Mechanism}
+	}
+	return credential{mechanism: flags.SASL.Mechanism, user: flags.SASL.Username}
+}
+
+func principalOf(ctx context.Context, broker kmsg.Requestor, c credential) principal {
+	if c.mechanism == login.AWSMSKIAM {
+		return principal{usesIAM: true}
+	}
+	return c.principal(requestPrincipal(ctx, broker))
+}
+
+// requestPrincipal returns the principal that a broker has derived from the login, with all its mapping rules, or "".
+//
+// Kafka has no request for that, but every response to CreateDelegationToken names the principal, also a refusal. This
+// request creates no token: a broker refuses a renewer whose type is not User before it forwards the request to the
+// controller, whether tokens are enabled or not. Source: KafkaApis.handleCreateTokenRequest.
+func requestPrincipal(ctx context.Context, broker kmsg.Requestor) string {
+	req := kmsg.NewPtrCreateDelegationTokenRequest()
+	req.Renewers = []kmsg.CreateDelegationTokenRequestRenewer{{PrincipalType: "Invalid", PrincipalName: "tiergate-check"}}
+	req.MaxLifetimeMillis = 1 // Should another server accept the request, its token is of no use.
+	resp, err := req.RequestWith(ctx, broker)
+	if err != nil || resp.PrincipalType == "" || resp.PrincipalName == "" {
+		return ""
+	}
+	return resp.PrincipalType + ":" + resp.PrincipalName
+}
+
+// principal returns the principal that a broker has reported, or else what the login shows of it.
+func (c credential) principal(reported string) principal {
+	isPassword := c.mechanism == login.Plain || c.mechanism == login.ScramSHA256 || c.mechanism == login.ScramSHA512
+	switch {
+	case reported == anyUser, reported == "" && c.user == wildcard:
+		return principal{caution: "An ACL for the user * would apply to all users. Give tiergate another user, and replace " + placeholder + " with it."}
+	case reported == anonymous && c.mechanism == "":
+		return principal{name: reported, caution: "Every client without a login is " + anonymous + ", and would get these permissions too. " +
+			"Better give tiergate a login first, with upstream.sasl or upstream.tls.cert_file."}
+	case reported == anonymous:
+		// A broker that fails to process the request also names this user.
+	case reported != "" && c.shared:
+		return principal{name: reported, caution: "With share_identity, every client of the listeners gets these permissions too."}
+	case reported != "":
+		return principal{name: reported}
+	}
+	if isPassword && c.user != "" {
+		return principal{name: "User:" + c.user, caution: "The brokers did not report the principal. It is another one if they have their own principal.builder.class."}
+	}
+	return principal{caution: "The brokers did not report the principal, and their rules for certificates, Kerberos and tokens are not known. " +
+		"Replace " + placeholder + " with the one that their authorizer log shows for these denials, such as User:tiergate."}
+}
+
+func (p principal) String() string {
+	if p.name == "" {
+		return "the service client"
+	}
+	return p.name
+}
