@@ -15,6 +15,7 @@ import (
 // WriteKafkaScripts writes the scripts that tiergate's advice calls into dir, because Kafka's jars do not include them.
 func WriteKafkaScripts(jars kafka.Jars, dir string) error {
 	classes := map[string]string{
+		"kafka-acls.sh":                "kafka.admin.AclCommand",
 		"kafka-configs.sh":             "kafka.admin.ConfigCommand",
 		"kafka-consumer-groups.sh":     "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
 		"kafka-delete-records.sh":      "org.apache.kafka.tools.DeleteRecordsCommand",
@@ -26,6 +27,9 @@ func WriteKafkaScripts(jars kafka.Jars, dir string) error {
 		"kafka-streams-groups.sh":      "org.apache.kafka.tools.streams.StreamsGroupCommand",
 		"kafka-topics.sh":              "org.apache.kafka.tools.TopicCommand",
 		"kafka-transactions.sh":        "org.apache.kafka.tools.TransactionsCommand",
+	}
+	if kafka.AtLeast(jars.Version, 4, 0) {
+		classes["kafka-acls.sh"] = "org.apache.kafka.tools.AclCommand"
 	}
 	if kafka.AtLeast(jars.Version, 4, 4) {
 		classes["kafka-configs.sh"] = "org.apache.kafka.tools.ConfigCommand"
