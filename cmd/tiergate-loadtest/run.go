@@ -23,6 +23,7 @@ type RunCmd struct {
 	login.Flags `embed:"" group:"Connecting to an existing cluster with TLS and SASL"`
 	Forwards    loginconfig.Forwards `embed:""`
 	Sharing     loginconfig.Sharing  `embed:""`
+	Gateway     GatewayFlags         `embed:"" group:"Testing a gateway that is deployed"`
 	WriteLimit  string               `help:"The most that the run has on the disks of an existing cluster, before replication, such as 2GiB. With its replicas, it may be up to half of the free space of the fullest disk. Default: a tenth of that space, or 40MiB if the space is unknown." placeholder:"SIZE"`
 	Prefix      string               `help:"Begins the names of the run's topics, groups and transactional ids. Default: load-." placeholder:"TEXT"`
 	Target      []string             `help:"Use only this target, by name. May be repeated." placeholder:"NAME"`
@@ -47,6 +48,9 @@ func (c *RunCmd) Help() string {
 
 With --cluster and real brokers, "quick" runs the scenario quick-cluster. It takes about a minute, and for up to 24 s of that time one producer writes as fast as it can.
 
+With --through, the run starts no tiergate, and tests the one at that address instead. "quick" then runs the scenario quick-gateway, which first waits for uploads. ` +
+		`The run is refused if the gateway serves another cluster, or if clients would bypass it.
+
 Before it writes to an existing cluster, the run says how much it will write at most, and how much space the fullest disk has. ` +
 		`It refuses a scenario that does not fit, and stops if a disk fills up meanwhile. Reading the free space needs the ACL DESCRIBE on the cluster.
 
@@ -58,6 +62,7 @@ Examples:
     tiergate-loadtest run quick --cluster kafka-0:9092 --command-config client.properties
     tiergate-loadtest run quick --cluster kafka-0:9092 --connect-to kafka-0:9092=127.0.0.1:19092
     tiergate-loadtest run quick --cluster kafka-0:9092 --prefix team-a. --write-limit 2GiB
+    tiergate-loadtest run quick --cluster kafka-0:9092 --through kafka.example.com:9192 --admin gate-0:9644
     tiergate-loadtest run maximum-and-half --target direct --target tiergate --rounds 2
     tiergate-loadtest run endurance --duration 6m
     tiergate-loadtest run bench --phase down-1MiB-16 --phase ping --target tiergate --target haproxy
@@ -109,9 +114,13 @@ func (c *RunCmd) Run(stop program.Stop, env *Env) error {
 	if note != "" {
 		fmt.Fprintln(env.Err, "note:", note)
 	}
+	through, err := c.Gateway.gateway(env)
+	if err != nil {
+		return err
+	}
 	o := load.Options{
 		Scenario: scenario, Tool: env.build(), Cluster: c.Cluster, Login: as, Targets: c.Target, Duration: c.Duration, Rounds: c.Rounds, Phases: c.Phase,
-		Sharing: c.Sharing, ConnectTo: connectTo, WriteLimit: c.writeLimit, Prefix: c.Prefix, Profile: c.Profile, Now: stop.Now,
+		Through: through, Sharing: c.Sharing, ConnectTo: connectTo, WriteLimit: c.writeLimit, Prefix: c.Prefix, Profile: c.Profile, Now: stop.Now,
 	}
 	plan, err := load.Plan(o) // also for a real run, which must not create its directory if it is refused
 	if err != nil {

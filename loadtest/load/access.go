@@ -12,6 +12,7 @@ import (
 
 	"tiergate/config"
 	"tiergate/loadtest/rig/kafka"
+	"tiergate/upstream/login"
 )
 
 // access has what a client needs to connect: the addresses, TLS and SASL.
@@ -35,7 +36,21 @@ func (t *target) access() access {
 	}
 	a := t.cluster.access()
 	a.bootstrap = t.bootstrap
+	if t.spec.gateway != nil {
+		a.tls, a.sasl = t.tls, t.sasl
+	}
 	return a
+}
+
+// credentials returns how clients with a login connect. Each result is nil if the login does not have it.
+func credentials(as login.Login) (settings *tls.Config, mechanism sasl.Mechanism, err error) {
+	if as.TLS != nil {
+		settings = as.TLS.Config()
+	}
+	if as.SASL != nil {
+		mechanism, err = as.SASL.Authenticator()
+	}
+	return settings, mechanism, err
 }
 
 // tlsFor returns the TLS settings for an advertised address, or nil. The certificate must be for the advertised host,

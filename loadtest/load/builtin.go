@@ -62,6 +62,7 @@ func openBuiltin(name string) (*Scenario, error) {
 	s, err := Parse(name+".yaml", text)
 	if err == nil && name == "quick" { // Its topics need uploads within a second, which only simulated brokers do.
 		s.onBrokers = "quick-cluster"
+		s.onGateway = "quick-gateway"
 	}
 	return s, err
 }

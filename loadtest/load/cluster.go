@@ -109,7 +109,7 @@ func startCluster(ctx context.Context, spec Cluster, listeners []listenerFor, lo
 		err = c.startSim()
 	case ClusterExisting:
 		c.bootstrap = spec.Bootstrap
-		err = c.logIn(spec.login)
+		c.tls, c.sasl, err = credentials(spec.login)
 	case ClusterFrames:
 		c.bootstrap = make([]string, 1)
 		c.server, c.bootstrap[0], err = raw.StartServer(ctx)
@@ -147,17 +147,6 @@ func (c *cluster) ping(ctx context.Context) error {
 }
 
 func isLoopback(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }
-
-// logIn sets how clients authenticate.
-func (c *cluster) logIn(as login.Login) (err error) {
-	if as.TLS != nil {
-		c.tls = as.TLS.Config()
-	}
-	if as.SASL != nil {
-		c.sasl, err = as.SASL.Authenticator()
-	}
-	return err
-}
 
 func (c *cluster) close() {
 	if c.admin != nil {
@@ -290,8 +279,10 @@ func (t *Topic) configs() map[string]string {
 	if t.Tiered {
 		configs["remote.storage.enable"] = "true"
 	}
-	if t.Uploaded {
+	if t.Uploaded || t.Copied && t.noCopy == nil {
 		configs["segment.bytes"] = cmp.Or(configs["segment.bytes"], "1048576")
+	}
+	if t.Uploaded {
 		configs["local.retention.bytes"] = cmp.Or(configs["local.retention.bytes"], "1")
 	}
 	return configs

@@ -51,6 +51,9 @@ func (s *Scenario) demandOn(cluster string, topics []Topic) demand {
 		if t.Uploaded { // The flow also runs while the run waits for the uploads.
 			records += float64(t.Flow) * uploadTimeout.Seconds()
 		}
+		if t.Copied {
+			records += float64(t.Flow) * copyTimeout.Seconds()
+		}
 		d.bytes += float64(t.Partitions)*partitionOverhead + records*float64(t.RecordSize+recordOverhead)
 		d.replicas = append(d.replicas, t.Replicas)
 	}

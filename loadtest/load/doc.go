@@ -32,6 +32,10 @@
 // tries three replicas if a policy refuses the default replication factor, and sets cleanup.policy=delete if topics are
 // compacted by default. It does not start if an advertised address leads to another cluster, or if a topic exists already.
 //
+// Options.Through replaces the tiergate that the run would start by one that is deployed. gateway.go checks that clients
+// reach the cluster through it, and adminport.go takes its CPU time and memory from its metrics, at the start and the end
+// of a turn and every 10 s. So the CPU time of a turn includes that of about one scrape.
+//
 // A run passes only if it has done all that its scenario says. schedule.go counts the faults that were played, and
 // account.go compares each turn with its plan. A repetition of a fault may begin up to 10 s after the planned end of the
 // turn. If no occurrence of a cut has found an open connection, the last one waits 30 s for a connection.

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"tiergate/codec"
@@ -60,8 +61,8 @@ func (r *runner) fitWorkload(ctx context.Context, c *cluster, w *Workload) error
 	}
 
 	if w.Kind == WorkloadPendingUpload && int64(w.Timestamp) <= codec.LatestTieredTimestamp {
-		supported, err := c.hasTieredOffsets(ctx)
-		if err == nil && !supported {
+		version, err := listOffsetsVersion(ctx, c.admin)
+		if err == nil && version < codec.ListOffsetsTiered {
 			w.Targets = slices.DeleteFunc(slices.Clone(w.Targets), onCluster)
 			r.note(fmt.Sprintf("workload %s is left out: verifying it needs Kafka 3.9 or later", w.Name))
 		}
@@ -92,7 +93,7 @@ func (r *runner) fitWorkload(ctx context.Context, c *cluster, w *Workload) error
 }
 
 func (r *runner) fitTopic(ctx context.Context, c *cluster, t *Topic) error {
-	if err := c.checkACLs(ctx, t.Name); err != nil {
+	if err := checkACLs(ctx, c.admin, t.Name, kadm.OpRead, kadm.OpWrite, kadm.OpDelete, kadm.OpDescribeConfigs); err != nil {
 		return err
 	}
 	l, err := r.negotiate(ctx, c, t)
@@ -117,7 +118,7 @@ func (r *runner) fitTopic(ctx context.Context, c *cluster, t *Topic) error {
 		return fmt.Errorf("topic %s accepts batches of up to %d bytes: want a record_size below that, and not %s",
 			t.Name, t.largestBatch, t.RecordSize)
 	}
-	if t.Uploaded && !t.closesSegments(l) {
+	if (t.Uploaded || t.Copied && t.noCopy == nil) && !t.closesSegments(l) {
 		return fmt.Errorf("topic %s would never be uploaded, because its records do not fill a segment of %s in each "+
 			"partition: give it more records, or a flow", t.Name, Size(l.number("segment.bytes")))
 	}
@@ -133,7 +134,7 @@ func (r *runner) negotiate(ctx context.Context, c *cluster, t *Topic) (limits, e
 		return l, refusal
 	}
 
-	for _, variant := range t.variants() {
+	for _, variant := range t.variants(refusal) {
 		l, err := c.limitsOf(ctx, variant)
 		if err != nil {
 			continue
@@ -151,16 +152,24 @@ func (r *runner) negotiate(ctx context.Context, c *cluster, t *Topic) (limits, e
 }
 
 // variants returns the other forms of the topic with which its workloads still run, the most similar one first.
-func (t *Topic) variants() []Topic {
+// refusal is why the cluster does not accept the topic itself.
+func (t *Topic) variants(refusal error) []Topic {
 	all := []Topic{*t}
 	if t.Replicas == clusterDefault {
 		replicated := *t
 		replicated.Replicas = usualReplicas
 		all = append(all, replicated)
 	}
+	if t.Copied && !t.Uploaded { // A policy may refuse small segments.
+		for _, large := range slices.Clone(all) {
+			large.noCopy = refusal
+			all = append(all, large)
+		}
+	}
 	if t.Tiered && !t.Uploaded {
 		for _, local := range slices.Clone(all) {
 			local.Tiered = false
+			local.noCopy = refusal
 			all = append(all, local)
 		}
 	}

@@ -252,7 +252,7 @@ func (t *target) loopCounts(ctx context.Context) (loopCounts, error) {
 }
 
 func (t *target) readLoops(ctx context.Context) (c loopCounts, err error) {
-	page, err := gate.Get(ctx, t.metrics)
+	page, err := t.get(ctx, t.metrics)
 	for name, value := range gate.Series(page) {
 		switch {
 		case strings.HasPrefix(name, "tiergate_loop_events_total{"):

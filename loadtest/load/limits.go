@@ -5,6 +5,7 @@ package load
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
@@ -75,11 +77,11 @@ func (l limits) deleteDelay() time.Duration {
 
 // checkACLs returns an error that names the ACLs which the user lacks for a topic that does not exist yet. CREATE is
 // left to limitsOf, because an ACL on the cluster can grant it too.
-func (c *cluster) checkACLs(ctx context.Context, topic string) error {
+func checkACLs(ctx context.Context, client *kgo.Client, topic string, needed ...kadm.ACLOperation) error {
 	req := kafka.MetadataRequest(topic)
 	req.AllowAutoTopicCreation = false
 	req.IncludeTopicAuthorizedOperations = true
-	resp, err := req.RequestWith(ctx, c.admin)
+	resp, err := req.RequestWith(ctx, client)
 	if err != nil || len(resp.Topics) != 1 {
 		return err
 	}
@@ -90,7 +92,7 @@ func (c *cluster) checkACLs(ctx context.Context, topic string) error {
 	}
 
 	var missing []string
-	for _, operation := range []kadm.ACLOperation{kadm.OpRead, kadm.OpWrite, kadm.OpDelete, kadm.OpDescribeConfigs} {
+	for _, operation := range needed {
 		if !slices.Contains(allowed, operation) {
 			missing = append(missing, operation.String())
 		}
@@ -104,13 +106,16 @@ func (c *cluster) checkACLs(ctx context.Context, topic string) error {
 	return err
 }
 
-// hasTieredOffsets reports whether a broker supports ListOffsets -5, which came with Kafka 3.9.
-func (c *cluster) hasTieredOffsets(ctx context.Context) (bool, error) {
-	resp, err := kmsg.NewPtrApiVersionsRequest().RequestWith(ctx, c.admin)
+// listOffsetsVersion returns the highest version of ListOffsets that a broker offers to a client.
+func listOffsetsVersion(ctx context.Context, client *kgo.Client) (int16, error) {
+	resp, err := kmsg.NewPtrApiVersionsRequest().RequestWith(ctx, client)
 	if err != nil {
-		return false, err
+		return 0, err
 	}
-	return slices.ContainsFunc(resp.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool {
-		return k.ApiKey == codec.KeyListOffsets && k.MaxVersion > codec.ListOffsetsLocal
-	}), nil
+	for _, k := range resp.ApiKeys {
+		if k.ApiKey == codec.KeyListOffsets {
+			return k.MaxVersion, nil
+		}
+	}
+	return 0, errors.New("the broker does not offer ListOffsets")
 }

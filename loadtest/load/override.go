@@ -17,8 +17,12 @@ import (
 // with returns the scenario with the options applied, and notes on what is left out.
 func (s *Scenario) with(o Options) (*Scenario, []string, error) {
 	if s.onBrokers != "" && o.Cluster != "" && ClusterKind(o.Cluster) != ClusterSim {
+		name := s.onBrokers
+		if o.Through != nil {
+			name = s.onGateway
+		}
 		var err error
-		if s, err = openBuiltin(s.onBrokers); err != nil {
+		if s, err = openBuiltin(name); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -38,6 +42,9 @@ func (s *Scenario) with(o Options) (*Scenario, []string, error) {
 		if s.target(name) == nil {
 			return nil, nil, fmt.Errorf("scenario %s has no target %q", s.Name, name)
 		}
+	}
+	if err := c.useGateway(o); err != nil {
+		return nil, nil, err
 	}
 	c.Targets = slices.DeleteFunc(c.Targets, func(t Target) bool {
 		if len(o.Targets) > 0 && !slices.Contains(o.Targets, t.Name) {

@@ -33,6 +33,10 @@ func Plan(o Options) (string, error) {
 		}
 	}
 	for _, t := range s.Targets {
+		if t.gateway != nil {
+			fmt.Fprintf(&b, "target %s: the gateway at %s, to cluster %s\n", t.Name, strings.Join(t.Bootstrap, ", "), t.Cluster)
+			continue
+		}
 		fmt.Fprintf(&b, "target %s: %s, to cluster %s\n", t.Name, t.Kind, t.Cluster)
 	}
 	for _, p := range s.Phases {

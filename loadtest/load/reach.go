@@ -28,7 +28,7 @@ func (r *runner) checkBrokers(ctx context.Context, c *cluster) error {
 		return nil
 	}
 	defer r.waitingFor("every broker to respond at its advertised address")()
-	listed, err := c.bootstrapMetadata(ctx)
+	listed, err := bootstrapMetadata(ctx, c.admin)
 	if err != nil {
 		return err
 	}
@@ -37,13 +37,13 @@ func (r *runner) checkBrokers(ctx context.Context, c *cluster) error {
 	var g errgroup.Group
 	for i, b := range listed.Brokers {
 		g.Go(func() error {
-			address := net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
+			address := addressOf(b)
 			got, err := brokerMetadata(ctx, c.admin.Broker(int(b.NodeID)))
 			if err != nil {
 				unreachable[i] = fmt.Errorf("broker %d does not respond at %s: %w; %s", b.NodeID, address, err, c.remedy(address))
 				return nil
 			}
-			if got.ClusterID != nil && listed.ClusterID != nil && *got.ClusterID != *listed.ClusterID {
+			if otherCluster(listed, got) {
 				return fmt.Errorf("broker %d of cluster %q advertises %s, which leads to cluster %q; %s",
 					b.NodeID, *listed.ClusterID, address, *got.ClusterID, c.remedy(address))
 			}
@@ -66,8 +66,8 @@ func (r *runner) checkBrokers(ctx context.Context, c *cluster) error {
 
 // bootstrapMetadata returns the response of the first bootstrap server that responds. The client itself would choose
 // among the advertised addresses, which are not checked yet.
-func (c *cluster) bootstrapMetadata(ctx context.Context) (listed *kmsg.MetadataResponse, err error) {
-	for _, seed := range c.admin.SeedBrokers() {
+func bootstrapMetadata(ctx context.Context, client *kgo.Client) (listed *kmsg.MetadataResponse, err error) {
+	for _, seed := range client.SeedBrokers() {
 		if listed, err = brokerMetadata(ctx, seed); err == nil {
 			break
 		}
@@ -90,4 +90,13 @@ func (c *cluster) remedy(address string) string {
 		return fmt.Sprintf("check that %s, from --connect-to, leads to this broker", to)
 	}
 	return fmt.Sprintf("if this machine reaches the broker at another address, add --connect-to %s=HOST:PORT", address)
+}
+
+func addressOf(b kmsg.MetadataResponseBroker) string {
+	return net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
+}
+
+// otherCluster reports whether two responses have different cluster ids.
+func otherCluster(a, b *kmsg.MetadataResponse) bool {
+	return a.ClusterID != nil && b.ClusterID != nil && *a.ClusterID != *b.ClusterID
 }

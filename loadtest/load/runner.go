@@ -41,6 +41,8 @@ type Options struct {
 	Targets []string
 	// Login is how clients connect to existing clusters and external targets.
 	Login login.Login
+	// Through, if set, is tested instead of the tiergate that the run would start.
+	Through *Gateway
 	// Sharing lets a tiergate that the run starts use the client certificate of Login for its clients.
 	Sharing loginconfig.Sharing
 	// ConnectTo has the addresses of existing clusters and external targets that are dialed at another host and port.
@@ -277,6 +279,9 @@ func (r *runner) prepare(ctx context.Context) error {
 		if err := r.checkBrokers(ctx, up); err != nil {
 			return fmt.Errorf("cluster %s: %w", c.Name, err)
 		}
+		if err := r.checkGateways(ctx, up); err != nil {
+			return err
+		}
 		if err := r.createTopics(ctx, up); err != nil {
 			return err
 		}
@@ -324,7 +329,7 @@ func (r *runner) createTopics(ctx context.Context, c *cluster) error {
 			return err
 		}
 	}
-	return nil
+	return r.awaitCopies(ctx, c, topics)
 }
 
 // next returns the number of a new topic.

@@ -14,7 +14,7 @@ import (
 	"tiergate/upstream/login"
 )
 
-// Scenario describes a run. docs/loadtest-scenarios.md lists every key with its unit and default. The decoder applies
+// Scenario describes a run. docs/loadtest.md lists every key with its unit and default. The decoder applies
 // these struct tags: "default", "min" (the lowest value), "oneof" (the allowed words) and "for" (the kinds that have the key;
 // see groups).
 type Scenario struct {
@@ -28,8 +28,9 @@ type Scenario struct {
 
 	// Text is the YAML source.
 	Text string
-	// onBrokers names the built-in scenario that replaces this one if Options.Cluster chooses real brokers.
-	onBrokers string
+	// onBrokers names the built-in scenario that replaces this one if Options.Cluster chooses real brokers, and onGateway
+	// the one for Options.Through.
+	onBrokers, onGateway string
 	// unselected names the phases that Options.Phases has removed.
 	unselected []string
 	// prefix begins the names of the topics that a turn creates.
@@ -72,10 +73,15 @@ type Topic struct {
 	RecordSize Size `yaml:"record_size" min:"40" default:"1KiB"`
 	// Uploaded makes the run wait until every partition with records has some that are only in remote storage.
 	Uploaded bool `yaml:"uploaded"`
+	// Copied makes the run wait only until every partition has a segment in remote storage. If that does not happen,
+	// the run goes on, and is incomplete.
+	Copied bool `yaml:"copied"`
 	// Flow is how many records per second are appended all the time, so that offsets change.
 	Flow int `yaml:"flow" min:"0"`
 	// largestBatch is the cluster's limit for this topic, or 0 if it is unknown.
 	largestBatch Size
+	// noCopy is why the cluster cannot give the topic the uploads of Copied, or nil.
+	noCopy error
 }
 
 // Target is a proxy, or a direct connection, between clients and brokers.
@@ -101,6 +107,8 @@ type Target struct {
 	Splice bool `yaml:"splice" for:"haproxy"`
 	// Metrics is the URL of an external target's Prometheus endpoint.
 	Metrics string `yaml:"metrics" for:"external"`
+	// gateway is set if the target is that of Options.Through.
+	gateway *Gateway
 }
 
 // Phase is a set of workloads that run at the same time, on one target after another.
@@ -287,6 +295,18 @@ func (p *Phase) givenWork() bool {
 	return slices.ContainsFunc(p.Workloads, func(w Workload) bool {
 		return w.Kind == WorkloadIdle || w.Kind == WorkloadStalled || w.Kind.perfTest()
 	})
+}
+
+// hasWorkload reports whether a workload that has a target meets a condition.
+func (s *Scenario) hasWorkload(wanted func(Workload) bool) bool {
+	for _, p := range s.Phases {
+		for _, t := range s.Targets {
+			if slices.ContainsFunc(p.workloadsOn(t.Name), wanted) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // target returns the target of that name, or nil.

@@ -158,7 +158,7 @@ func TestBuiltinScenarios(t *testing.T) {
 			t.Errorf("%s: the file has another name, or about is empty: %v", s.Name, err)
 		}
 	}
-	if got, want := strings.Join(names, " "), "bench day-of-faults endurance instances maximum-and-half pending-upload-storm quick quick-cluster"; got != want {
+	if got, want := strings.Join(names, " "), "bench day-of-faults endurance instances maximum-and-half pending-upload-storm quick quick-cluster quick-gateway"; got != want {
 		t.Errorf("scenarios %s, want %s", got, want)
 	}
 	quick := list[slices.Index(names, "quick")]

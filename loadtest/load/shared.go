@@ -122,6 +122,59 @@ func (t *sharedTopic) awaitUpload(ctx context.Context, c *cluster) error {
 	}
 }
 
+// copyTimeout covers several rounds of Kafka's uploads, which by default begin every 30 s.
+const copyTimeout = 3 * time.Minute
+
+// awaitCopies waits for the topics with Topic.Copied that a workload uses. If a topic gets no uploads, the other
+// figures are still worth having, so the run is only incomplete.
+func (r *runner) awaitCopies(ctx context.Context, c *cluster, topics []Topic) error {
+	for _, t := range topics {
+		if !t.Copied || !r.Scenario.hasWorkload(func(w Workload) bool { return w.Topic == t.Name }) {
+			continue
+		}
+		done := r.waitingFor("the brokers to upload a segment of each partition of topic " + t.Name + "; by default, they do that every 30 s")
+		err := c.topics[t.Name].awaitCopy(ctx, c)
+		done()
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if err != nil {
+			r.note(oneLine(fmt.Sprintf("topic %s was tested without its uploads: %v", t.Name, err)))
+		}
+	}
+	return nil
+}
+
+// awaitCopy waits until every partition has a segment in remote storage.
+func (t *sharedTopic) awaitCopy(ctx context.Context, c *cluster) error {
+	switch {
+	case t.spec.noCopy != nil:
+		return t.spec.noCopy
+	case c.sim != nil:
+		return t.upload(c, 0)
+	}
+	ctx, cancel := context.WithTimeout(ctx, copyTimeout)
+	defer cancel()
+	for {
+		found, err := kafka.ListOffsets(ctx, c.admin, []string{t.spec.Name}, mineOf(t.spec.Partitions, 0, 1), codec.LatestTieredTimestamp)
+		waiting := t.spec.Partitions
+		for _, at := range found[t.spec.Name] {
+			if at.Offset >= 0 {
+				waiting--
+			}
+		}
+		if waiting == 0 {
+			return nil
+		}
+		if !pause(ctx, nil, 500*time.Millisecond) {
+			if err != nil && !errors.Is(err, ctx.Err()) {
+				return err
+			}
+			return fmt.Errorf("not every partition had an upload after %v; \"tiergate offsets\" shows whether uploads are late", copyTimeout)
+		}
+	}
+}
+
 // The last simActive records of a simulated log are not uploaded, and the last simLocal records are local.
 const (
 	simActive = 5

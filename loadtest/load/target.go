@@ -6,6 +6,7 @@ package load
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"maps"
@@ -19,6 +20,7 @@ import (
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl"
 
 	"tiergate/config/loginconfig"
 	"tiergate/internal/output"
@@ -40,6 +42,13 @@ type target struct {
 	text string
 	// metrics is the URL of the Prometheus endpoint, or empty.
 	metrics string
+
+	// These fields belong to the gateway of Options.Through. tls and sasl are how its clients connect. first is the
+	// reading of its metrics before the run, and restarted is set once a reading has come from another process.
+	tls       *tls.Config
+	sasl      sasl.Mechanism
+	first     reading
+	restarted bool
 
 	// listener is the brokers' listener for this target. If it is nil, the target uses the common listener.
 	listener *listenerFor
@@ -146,6 +155,9 @@ func (t *Target) relays() bool {
 
 // open starts the target in front of the brokers of c.
 func (t *target) open(ctx context.Context, c *cluster, binary string) error {
+	if t.spec.gateway != nil {
+		return nil // checkGateways has opened it.
+	}
 	t.cluster = c
 	var err error
 	if t.spec.relays() || t.spec.Instances > 0 {

@@ -71,6 +71,7 @@ func (v *validator) scenarioFaults() {
 		v.name(path+".name", t.Name)
 		v.replicas(path, t.Replicas)
 		v.need(rule{path + ".uploaded", !t.Uploaded || t.Tiered && t.Records > 0, "false, or a topic that is tiered and has records"})
+		v.need(rule{path + ".copied", !t.Copied || t.Tiered && t.Records >= t.Partitions, "false, or a topic that is tiered and has records in each partition"})
 	}
 	unique(v, "topics", s.Topics, func(t Topic) string { return t.Name })
 	for i := range s.Targets {

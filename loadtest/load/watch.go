@@ -35,11 +35,12 @@ type watch struct {
 	initial, before used
 	process         []report.ProcessPoint
 	// counter counts system calls in a counting turn, and counts is its result.
-	counter  *machine.Counter
-	counts   map[report.Figure]float64
-	scraper  *scraper
-	stopped  context.CancelFunc
-	scraping sync.WaitGroup
+	counter *machine.Counter
+	counts  map[report.Figure]float64
+	scraper *scraper
+	// lastScrape makes the scraper end with one more scrape. stopped does so too, and also ends a profile.
+	lastScrape, stopped context.CancelFunc
+	scraping            sync.WaitGroup
 }
 
 func newWatch(u *turn) *watch {
@@ -85,9 +86,11 @@ func (w *watch) begin() {
 	if w.turnOf.target.metrics != "" {
 		ctx, cancel := context.WithCancel(w.turnOf.Now)
 		w.stopped = cancel
-		w.scraper = newScraper(w.turnOf.target.metrics, time.Now())
+		w.scraper = newScraper(w.turnOf.target, time.Now())
 		_ = w.scraper.scrape(ctx) // a target that is down has a gap in its plots
-		w.scraping.Go(func() { w.scraper.run(ctx) })
+		scrapes, lastScrape := context.WithCancel(ctx)
+		w.lastScrape = lastScrape
+		w.scraping.Go(func() { w.scraper.run(scrapes) })
 		if w.turnOf.Profile && !w.turnOf.counting {
 			w.scraping.Go(func() { w.profile(ctx) })
 		}
@@ -114,7 +117,7 @@ func (w *watch) profile(ctx context.Context) {
 	if u.phase.givenWork() {
 		ctx, seconds = u.Now, min(seconds, 6)
 	}
-	page, err := gate.Get(ctx, fmt.Sprintf("%s/debug/pprof/profile?seconds=%d", strings.TrimSuffix(u.target.metrics, "/metrics"), seconds))
+	page, err := u.target.get(ctx, fmt.Sprintf("%s/debug/pprof/profile?seconds=%d", strings.TrimSuffix(u.target.metrics, "/metrics"), seconds))
 	if err == nil {
 		name := fmt.Sprintf("%s-%d.pprof", u.phase.Name, u.round)
 		err = os.WriteFile(filepath.Join(u.target.folder, name), []byte(page), 0o600)
@@ -216,6 +219,9 @@ func (w *watch) finish() {
 		return
 	}
 	w.end = time.Now()
+	if w.scraper != nil && w.turnOf.target.spec.gateway != nil {
+		w.lastScrape() // A gateway's CPU time comes from its metrics, so they must be read before the load winds down.
+	}
 	if w.counter != nil {
 		var err error
 		if w.counts, err = w.counter.End(w.turnOf.Now); err != nil {
@@ -248,24 +254,32 @@ func (w *watch) turn() report.Turn {
 	}
 	if w.scraper != nil {
 		t.Metrics = w.scraper.metrics()
+		if w.turnOf.target.spec.gateway != nil {
+			t.Process = w.gatewayUsage()
+		}
 	}
 	return t
 }
 
 // scraper scrapes a Prometheus endpoint.
 type scraper struct {
-	url    string
+	target *target
 	start  time.Time
 	series map[string]*report.Metric
+	// readings has one element for each scrape, also for a failed one.
+	readings []reading
 }
 
-func newScraper(url string, start time.Time) *scraper {
-	return &scraper{url: url, start: start, series: make(map[string]*report.Metric)}
+func newScraper(t *target, start time.Time) *scraper {
+	return &scraper{target: t, start: start, series: make(map[string]*report.Metric)}
 }
 
 // scrapeEvery is often enough for plots. More scrapes would be unfair, because the other proxies have no metrics. A
 // scrape costs tiergate 5 ms of CPU time, and one every 2 seconds added 3 % to its CPU time for transferring bytes.
 const scrapeEvery = 10 * time.Second
+
+// scrapeTimeout bounds one scrape, which for a gateway may cross a slow link.
+const scrapeTimeout = 3 * time.Second
 
 func (s *scraper) run(ctx context.Context) {
 	for range program.Ticks(ctx, scrapeEvery) {
@@ -277,9 +291,10 @@ func (s *scraper) run(ctx context.Context) {
 // scrape adds a point to the series of all of tiergate's own metrics, and of a few process metrics. It leaves out the
 // buckets of histograms.
 func (s *scraper) scrape(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	ctx, cancel := context.WithTimeout(ctx, scrapeTimeout)
 	defer cancel()
-	page, err := gate.Get(ctx, s.url)
+	page, err := s.target.get(ctx, s.target.metrics)
+	s.readings = append(s.readings, readingOf(page))
 	if err != nil {
 		return err
 	}

@@ -86,6 +86,9 @@ func (c cost) sentence() string {
 		opening = "Compared with " + c.baseline()
 	}
 	if cpu := c.cpu(); cpu != "" {
+		if c.proxy.Kind == TargetExternal {
+			cpu += " (with the work for its other clients)"
+		}
 		figures = append(figures, cpu)
 	}
 

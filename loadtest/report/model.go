@@ -124,8 +124,8 @@ type Turn struct {
 	Seconds float64   `json:"seconds"`
 	// MachineBusy is the share of the load test's CPUs that was in use, by any process. It is 0 if unknown.
 	MachineBusy float64 `json:"machine_busy,omitempty"`
-	// Process has one point a second, the last one at the end of the turn. It is empty if the
-	// processes of the target are unknown.
+	// Process has one point a second, or for TargetExternal one for each scrape. The last one is at the end of the
+	// turn. It is empty if the usage of the target's processes is unknown.
 	Process []ProcessPoint `json:"process,omitempty"`
 	// Metrics are chosen series of the target's Prometheus endpoint.
 	Metrics []Metric `json:"metrics,omitempty"`

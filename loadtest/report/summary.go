@@ -178,14 +178,14 @@ func relativeHead(rows []row) string {
 	return "work / its baseline"
 }
 
-// usage has the CPU time and memory of tiergate in the first phases.
+// usage has the CPU time and memory of tiergate and of external targets in the first phases.
 func (r *Run) usage() Table {
 	table := Table{Head: []string{"phase", "target", "CPU, % of a core", "CPU s/GB", "peak MiB"}}
 	for _, names := range r.phases() {
 		for i := range r.Targets {
 			t := &r.Targets[i]
 			w := find(t.Workloads, func(w *Workload) bool { return slices.Contains(names, w.Name) })
-			if t.Kind != TargetTiergate || w == nil {
+			if t.Kind != TargetTiergate && t.Kind != TargetExternal || w == nil {
 				continue
 			}
 
@@ -195,6 +195,8 @@ func (r *Run) usage() Table {
 			}
 			if peak, ok := t.cell(w.Name, FigurePeakRSS); ok {
 				table.Rows = append(table.Rows, []string{w.Phase, t.Name, decimal(100 * t.cores(w.Phase)), perGB, peak})
+			} else if t.Kind == TargetExternal {
+				table.Rows = append(table.Rows, []string{w.Phase, t.Name, "unknown", "unknown", "unknown"})
 			}
 		}
 	}

@@ -1,7 +1,7 @@
 # SPDX-FileCopyrightText: the tiergate authors
 # SPDX-License-Identifier: Apache-2.0
 
-# With --cluster and real brokers, "run quick" runs the scenario quick-cluster instead.
+# With --cluster and real brokers, "run quick" runs the scenario quick-cluster instead, or with --through, quick-gateway.
 name: quick
 about: Everything once, on the simulated cluster, in 20 seconds. Needs only Go; its figures are not meaningful.
 

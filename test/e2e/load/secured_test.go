@@ -144,22 +144,26 @@ const tenantPrefix = "team-a."
 // withoutExtension is a user whose properties lack the OAuth extension that the brokers require.
 const withoutExtension = "forgetful"
 
-// run runs a scenario as a user, and checks that it leaves no topic.
-func (s *secured) run(t *testing.T, user, scenario string, flags ...string) outcome {
+// properties returns the client properties of a user who trusts the CA in a file.
+func (s *secured) properties(user, caFile string) string {
 	extension := `extension_logicalCluster="one"`
 	if user == withoutExtension {
 		extension = ""
 	}
-	properties := s.write(t, "client.properties", fmt.Sprintf(`security.protocol=SASL_SSL
+	return fmt.Sprintf(`security.protocol=SASL_SSL
 ssl.truststore.type=PEM
-ssl.truststore.location=%s/ca.pem
+ssl.truststore.location=%s
 ssl.endpoint.identification.algorithm=
 sasl.mechanism=OAUTHBEARER
 sasl.oauthbearer.token.endpoint.url=%s
 sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required \
   clientId=%q clientSecret="secret" %s;
-`, s.dir, s.tokenEndpoint, user, extension))
+`, caFile, s.tokenEndpoint, user, extension)
+}
 
+// run runs a scenario as a user, and checks that it leaves no topic.
+func (s *secured) run(t *testing.T, user, scenario string, flags ...string) outcome {
+	properties := s.write(t, "client.properties", s.properties(user, filepath.Join(s.dir, "ca.pem")))
 	o := outcome{dir: t.TempDir()}
 	cmd := exec.CommandContext(t.Context(), filepath.Join(s.dir, "tiergate-loadtest"), "run", scenario,
 		"--cluster", s.Nodes()[0].ListenerAddress("USERS"), "--command-config", properties, "--out", o.dir)
