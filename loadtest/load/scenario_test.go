@@ -190,13 +190,25 @@ func TestRoundsOfComparisons(t *testing.T) {
 }
 
 func TestEveryKeyIsDocumented(t *testing.T) {
-	text, err := os.ReadFile("../../docs/loadtest-scenarios.md")
+	text, err := os.ReadFile("../../docs/loadtest.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, key := range keysOfScenarios() {
-		if !strings.Contains(string(text), "`"+key+"`") {
-			t.Errorf("docs/loadtest-scenarios.md does not document `%s`", key)
+		// The keys of workloads and faults stand without their path, in the part of the page that is about them.
+		part, name := string(text), key
+		for path, marks := range map[string][2]string{
+			"phases[].workloads[].": {"The following keys belong to `phases[].workloads[]`", "\n#"},
+			"phases[].faults[].":    {"| `phases[].faults[].kind` |", "A **bound**"},
+		} {
+			if short, ok := strings.CutPrefix(key, path); ok && short != "kind" {
+				_, part, _ = strings.Cut(part, marks[0])
+				part, _, _ = strings.Cut(part, marks[1])
+				name = short
+			}
+		}
+		if !strings.Contains(part, "`"+name+"`") {
+			t.Errorf("docs/loadtest.md does not document `%s`", key)
 		}
 	}
 }
