@@ -55,8 +55,8 @@ func (t *target) get(ctx context.Context, url string) (string, error) {
 	return string(body), nil
 }
 
-// reading is what the metrics of a gateway say about its process at one time. A missing metric is 0.
-type reading struct {
+// processReading is what the metrics of a gateway say about its process at one time. A missing metric is 0.
+type processReading struct {
 	at time.Time
 	// build has the labels of tiergate_build_info.
 	build string
@@ -66,8 +66,8 @@ type reading struct {
 	sessions     float64
 }
 
-func readingOf(page string) reading {
-	r := reading{at: time.Now()}
+func processReadingOf(page string) processReading {
+	r := processReading{at: time.Now()}
 	for name, value := range gate.Series(page) {
 		switch family, labels, _ := strings.Cut(name, "{"); family {
 		case "tiergate_build_info":
@@ -86,20 +86,20 @@ func readingOf(page string) reading {
 }
 
 // complete reports whether the reading has the figures of the process.
-func (r reading) complete() bool { return r.started > 0 && r.rss > 0 }
+func (r processReading) complete() bool { return r.started > 0 && r.rss > 0 }
 
 // version returns the version of tiergate, with quotes.
-func (r reading) version() string {
+func (r processReading) version() string {
 	_, version, _ := strings.Cut(r.build, `,version="`)
 	version, _, _ = strings.Cut(version, `"`)
 	return fmt.Sprintf("%.40q", version)
 }
 
-func (t *target) read(ctx context.Context) (reading, error) {
+func (t *target) read(ctx context.Context) (processReading, error) {
 	ctx, cancel := context.WithTimeout(ctx, scrapeTimeout)
 	defer cancel()
 	page, err := t.get(ctx, t.metrics)
-	return readingOf(page), err
+	return processReadingOf(page), err
 }
 
 // openAdminPort takes the first reading of a gateway, if its admin port is known.

@@ -47,7 +47,7 @@ type target struct {
 	// reading of its metrics before the run, and restarted is set once a reading has come from another process.
 	tls       *tls.Config
 	sasl      sasl.Mechanism
-	first     reading
+	first     processReading
 	restarted bool
 
 	// listener is the brokers' listener for this target. If it is nil, the target uses the common listener.

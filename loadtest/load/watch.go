@@ -267,7 +267,7 @@ type scraper struct {
 	start  time.Time
 	series map[string]*report.Metric
 	// readings has one element for each scrape, also for a failed one.
-	readings []reading
+	readings []processReading
 }
 
 func newScraper(t *target, start time.Time) *scraper {
@@ -294,7 +294,7 @@ func (s *scraper) scrape(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, scrapeTimeout)
 	defer cancel()
 	page, err := s.target.get(ctx, s.target.metrics)
-	s.readings = append(s.readings, readingOf(page))
+	s.readings = append(s.readings, processReadingOf(page))
 	if err != nil {
 		return err
 	}
