@@ -56,13 +56,15 @@ listeners:
 	stranger := s.write(t, "stranger.properties", s.properties("stranger", trusted))
 	s.run(t, "load", "quick", "--through", through).want(t, 1, "unknown authority.* add --through-config")
 	s.run(t, "load", "quick", "--through", through, "--through-config", stranger).want(t, 1, "--through .* lacks these ACLs .*: READ, WRITE")
-	flags := []string{"--through", through, "--through-config", client, "--admin", "https://" + admin, "--rounds", "1"}
+	plain := s.write(t, "plain.properties", "security.protocol=PLAINTEXT\n")
+	s.run(t, "load", "quick", "--through", s.BootstrapServers()[0], "--through-config", plain).want(t, 1, "another listener of the brokers")
+	flags := []string{"--through", through, "--through-config", client, "--admin", "https://" + admin}
 	s.run(t, "load", "quick", flags...).want(t, 1, "give it with --admin-password-file")
 
 	o := s.run(t, "load", "quick", append(flags, "--admin-password-file", password)...)
 	o.want(t, 0, "Passed", `steady direct .* steady tiergate `)
 	if runtime.GOOS == "linux" {
-		o.want(t, 0, `peak MiB .* steady tiergate [\d.]+ [\d.,]+ [\d.]+`)
+		o.want(t, 0, `peak MiB.* steady tiergate [\d.]+ [\d.,]+ [\d.]+`)
 	}
 	target := o.Target("tiergate")
 	if target.Kind != report.TargetExternal || target.Workload("pending-upload").Counts().Responses == 0 {
