@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"tiergate/internal/input/parse"
 	"tiergate/internal/input/strictyaml"
@@ -36,13 +37,19 @@ func (d *decoder) access(c located) {
 // excuse, because a broker may demand a certificate besides the password.
 func (d *decoder) lentCertificate(block string, t *UpstreamTLS) {
 	chosen := t.ShareIdentity || d.Faulty[block+".share_identity"] || d.present(block+".client_identity")
-	if d.Given(block+".cert_file") && !d.Faulty[block+".key_file"] && !chosen {
+	const choices = `client_identity: {allowed_subjects: ["CN=*"], issuer: {cert_file: FILE, key_file: FILE}}, ` +
+		"with a CA that the brokers trust as the issuer, so that each client keeps its own identity; " +
+		"or share_identity: true, if everyone who can connect to a listener may use this certificate. "
+	switch {
+	case chosen:
+	case t.isCommandConfig(t.CertFile):
+		d.Fault(strings.TrimSuffix(block, "tls")+"command_config",
+			"every client would reach the brokers with the certificate of these properties, even a client that has none. "+
+				"Add one of these keys to upstream.tls: "+choices+"If the brokers demand no certificate, remove the key store instead")
+	case d.Given(block+".cert_file") && !d.Faulty[block+".key_file"]:
 		d.Fault(block+".cert_file",
 			"every client would reach the brokers with this certificate, even a client that has none. Add one of these keys beside cert_file: "+
-				`client_identity: {allowed_subjects: ["CN=*"], issuer: {cert_file: FILE, key_file: FILE}}, `+
-				"with a CA that the brokers trust as the issuer, so that each client keeps its own identity; "+
-				"or share_identity: true, if everyone who can connect to a listener may use this certificate. "+
-				"If the brokers demand no certificate, remove cert_file instead")
+				choices+"If the brokers demand no certificate, remove cert_file instead")
 	}
 }
 

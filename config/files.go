@@ -14,6 +14,7 @@ import (
 
 	"tiergate/internal/input/textfile"
 	"tiergate/internal/input/tlsfile"
+	"tiergate/upstream/login"
 )
 
 // FileFault is an error in a file that the configuration names.
@@ -110,6 +111,9 @@ type TLSPasswords struct {
 	TruststorePasswordFile File `yaml:"truststore_password_file"` // e.g. secrets/truststore
 	// TruststorePasswordEnv names an environment variable with that password.
 	TruststorePasswordEnv EnvName `yaml:"truststore_password_env"` // e.g. TRUSTSTORE_PASSWORD
+
+	// commandConfig is the file that the block is made from, or empty. It has the passwords of the stores that it names.
+	commandConfig File
 }
 
 func (p *TLSPasswords) keystore() password {
@@ -134,6 +138,13 @@ func (p *TLSPasswords) PasswordFiles() []File {
 // ReadKeys reads all keys of a store, with their certificates. Without a KeyFile, the key is in CertFile. An error in one
 // of the two is a *FileFault. If warn is not nil, it is called with a message for each key that is skipped.
 func (p *TLSPasswords) ReadKeys(files KeyPair, warn func(string)) (tlsfile.Keys, error) {
+	if p.isCommandConfig(files.CertFile) {
+		t, err := p.currentTLS(func(t *login.TLS) bool { return t.Certificate != nil }, warn)
+		if err != nil {
+			return tlsfile.Keys{}, err
+		}
+		return t.Keys(), nil
+	}
 	keys, err := p.keys(files, warn)
 	return keys, asFileFault(err)
 }

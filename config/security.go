@@ -92,6 +92,9 @@ type UpstreamTLS struct {
 	// tiergate opens the files of this block with the passwords of `upstream.tls`, and reloads them like other
 	// certificates. `tiergate check` tests the certificates against the brokers.
 	ClientIdentity *ClientIdentity `yaml:"client_identity"`
+
+	// stores are the files that upstream.command_config names.
+	stores File
 }
 
 func (t *UpstreamTLS) setDefaults() { t.MinVersion = TLSVersion12 }
@@ -143,12 +146,18 @@ type SASL struct {
 	ServiceName Text `yaml:"service_name"` // e.g. kafka
 	// Krb5ConfFile names the KDCs, in place of `KRB5_CONFIG` or `/etc/krb5.conf`.
 	Krb5ConfFile File `yaml:"krb5_conf_file"` // e.g. /etc/krb5.conf
+
+	// commandConfig is the file that the block is made from, or empty.
+	commandConfig File
 }
 
 // Password reads the password at each call, so that a changed one is used from the next
 // authentication on. It removes one line end at the end. Its errors do not quote
 // PasswordEnv, which can be the password itself by mistake. Safe for any goroutine.
 func (s *SASL) Password() (string, error) {
+	if s.commandConfig != "" {
+		return s.currentPassword()
+	}
 	if s.PasswordEnv == "" {
 		return readSecret(s.PasswordFile)
 	}

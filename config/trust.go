@@ -15,6 +15,7 @@ import (
 	"tiergate/internal/input/strictyaml"
 	"tiergate/internal/input/tlsfile"
 	"tiergate/internal/output"
+	"tiergate/upstream/login"
 )
 
 // Names returns the files or directories of a key that accepts a list of them. A File holds such a list with one name
@@ -52,6 +53,13 @@ func (d *decoder) fileList(path string, n *strictyaml.Node, into *File) bool {
 // ReadAuthorities reads CA certificates from files and directories. If warn is not nil, it is called with a message for
 // each entry that is skipped. An error in a file is a *FileFault.
 func (p *TLSPasswords) ReadAuthorities(files File, warn func(string)) ([]*x509.Certificate, error) {
+	if p.isCommandConfig(files) {
+		t, err := p.currentTLS(func(t *login.TLS) bool { return len(t.CAs) > 0 }, warn)
+		if err != nil {
+			return nil, err
+		}
+		return t.CAs, nil
+	}
 	password, err := p.truststore().forTLS()
 	if err != nil {
 		return nil, err

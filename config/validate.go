@@ -19,6 +19,7 @@ import (
 // already.
 func (d *decoder) validate(c *Config) {
 	d.alternative(c)
+	d.commandConfigs(c)
 	clusterNames := map[Name]string{}
 	for i, one := range c.Clusters {
 		if path := fmt.Sprintf("clusters[%d]", i); d.Given(path) {
@@ -37,6 +38,16 @@ func (d *decoder) validate(c *Config) {
 	d.limits(c.Limits)
 	d.inheritHandshakeTimeout(&c.Limits)
 	d.eventLoops(c.Runtime.EventLoops)
+}
+
+// upstreams is the part of validate that concerns connections to brokers.
+func (d *decoder) upstreams(c *Config) {
+	d.alternative(c)
+	d.commandConfigs(c)
+	for _, at := range d.clusters(c) {
+		d.bootstrapServers(at)
+		d.login(at)
+	}
 }
 
 // maxEventLoops bounds runtime.event_loops. Each loop takes a thread, buffers and descriptors.
@@ -89,7 +100,7 @@ const shortestInterval = 100 * time.Millisecond
 
 // cluster checks one cluster; names are those of the earlier listeners.
 func (d *decoder) cluster(c located, names map[Name]string) {
-	d.bootstrapServers(c.path, c.Upstream.BootstrapServers)
+	d.bootstrapServers(c)
 	if len(c.Listeners) > 0 || !d.present(strictyaml.Join(c.path, "monitor")) { // the monitor alone needs no listener
 		d.listeners(strictyaml.Join(c.path, "listeners"), c.Listeners, names)
 	}
@@ -154,8 +165,9 @@ func (d *decoder) cluster(c located, names map[Name]string) {
 	}
 }
 
-func (d *decoder) bootstrapServers(cluster string, servers []HostPort) {
-	upstream := strictyaml.Join(cluster, "upstream")
+func (d *decoder) bootstrapServers(c located) {
+	servers := c.Upstream.BootstrapServers
+	upstream := strictyaml.Join(c.path, "upstream")
 	path := strictyaml.Join(upstream, "bootstrap_servers")
 	if d.Missing(upstream) || d.Given(upstream) && d.Missing(path) {
 		d.Fault(path, `missing: want a list of host:port, e.g. ["kafka-0:9092", "kafka-1:9092"]`)
@@ -171,7 +183,9 @@ func (d *decoder) bootstrapServers(cluster string, servers []HostPort) {
 			continue
 		}
 		d.brokerAddress(item, a)
-		d.scheme(item, upstream+".tls")
+		if c.Upstream.TLS == nil {
+			d.scheme(item, upstream+".tls")
+		}
 		if first, ok := seen[addressKey(a)]; ok {
 			d.Fault(item, "duplicate address %q, already given as %s: remove one of them", a, first)
 			continue

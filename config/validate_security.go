@@ -18,12 +18,7 @@ import (
 // security checks the blocks tls and sasl, and the files that they name, so that an error is
 // found before the first client connects.
 func (d *decoder) security(c located) {
-	if t := c.Upstream.TLS; t != nil {
-		d.upstreamTLS(strictyaml.Join(c.path, "upstream.tls"), t)
-	}
-	if s := c.Upstream.SASL; s != nil {
-		d.sasl(strictyaml.Join(c.path, "upstream.sasl"), s)
-	}
+	d.login(c)
 	for i := range c.Listeners {
 		if t := c.Listeners[i].TLS; t != nil {
 			d.listenerTLS(fmt.Sprintf("%s[%d].tls", strictyaml.Join(c.path, "listeners"), i), t)
@@ -33,6 +28,16 @@ func (d *decoder) security(c located) {
 		d.clientIdentity(c)
 	}
 	d.access(c)
+}
+
+// login checks the blocks with which tiergate connects to brokers.
+func (d *decoder) login(c located) {
+	if t := c.Upstream.TLS; t != nil {
+		d.upstreamTLS(strictyaml.Join(c.path, "upstream.tls"), t)
+	}
+	if s := c.Upstream.SASL; s != nil && s.commandConfig == "" {
+		d.sasl(strictyaml.Join(c.path, "upstream.sasl"), s)
+	}
 }
 
 // admin checks the files of the block admin.
@@ -97,13 +102,17 @@ func (d *decoder) upstreamTLS(path string, t *UpstreamTLS) {
 	if d.Given(path+".key_alias") && d.Missing(path+".cert_file") {
 		d.Fault(path+".key_alias", "has no effect without cert_file: remove it")
 	}
-	if t.ShareIdentity && d.Missing(path+".cert_file") {
+	switch {
+	case !t.ShareIdentity:
+	case t.HasCommandConfig() && t.CertFile == "":
+		d.Fault(path+".share_identity", "has no effect without a key store in command_config: remove it")
+	case !t.HasCommandConfig() && d.Missing(path+".cert_file"):
 		d.Fault(path+".share_identity", "has no effect without cert_file: remove it")
 	}
 	if d.Given(path+".server_name") && isWildcard(string(t.ServerName)) {
 		d.Fault(path+".server_name", "invalid host %q: want the name in the certificates of the brokers", t.ServerName)
 	}
-	if t.SkipHostnameVerification && !t.InsecureSkipVerify && d.Missing(path+".ca_file") {
+	if t.SkipHostnameVerification && !t.InsecureSkipVerify && !t.HasCommandConfig() && d.Missing(path+".ca_file") {
 		d.Fault(path+".skip_hostname_verification",
 			"missing ca_file: anybody can get a certificate from the system's CAs; want the CAs of the brokers")
 	}

@@ -8,7 +8,6 @@ package loginconfig
 import (
 	"crypto/x509"
 	"encoding/pem"
-	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -26,21 +25,6 @@ type Keys struct {
 	ToDo []string
 }
 
-// Check returns an error if no configuration can express the login.
-func Check(l login.Login) error {
-	switch s := l.SASL; {
-	case s == nil:
-	case s.DelegationToken:
-		return errors.New("a configuration cannot use a delegation token, which expires: use the credentials of a user")
-	case s.Kerberos != nil && s.Kerberos.Keytab == "":
-		return errors.New("a configuration cannot use the tickets of kinit, which expire: use a keytab")
-	case s.Kerberos != nil && s.Kerberos.KDCs != "":
-		return errors.New("a configuration cannot use -Djava.security.krb5.kdc from KAFKA_OPTS: " +
-			"name the KDCs in a krb5.conf")
-	}
-	return nil
-}
-
 // Translate returns the keys of a login that was read from the flags f. They name the user's own files.
 func Translate(l login.Login, f login.Flags) Keys {
 	withoutSecrets := func(url string) string { return strictyaml.Quote(config.TokenEndpoint(url).String()) }
@@ -52,7 +36,7 @@ func Translate(l login.Login, f login.Flags) Keys {
 // Export is Translate for a tiergate that this process starts, so it leaves nothing for a user to do. It writes the
 // certificates and the private key into dir, and returns the other secrets as environment variables.
 func Export(l login.Login, dir string) (yaml string, env []string, err error) {
-	if err := Check(l); err != nil {
+	if err := config.CheckLogin(l); err != nil {
 		return "", nil, err
 	}
 	if l.TLS != nil {

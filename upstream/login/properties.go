@@ -49,13 +49,18 @@ func (p javaProperties) password(key string) tlsfile.Password {
 // error. Lines that do not look like a client's property may be secrets, so the last element of ignored only counts
 // them.
 func FromProperties(file string) (l Login, ignored []string, err error) {
-	p, err := readClientProperties(file)
+	return JavaOfTools().ReadProperties(file)
+}
+
+// ReadProperties is FromProperties for this process instead of Kafka's tools.
+func (j Java) ReadProperties(file string) (l Login, ignored []string, err error) {
+	p, err := readClientProperties(file, j)
 	if err != nil {
 		return Login{}, nil, err
 	}
 	keys := len(p)
 	withoutProtocol := p.needProtocol()
-	if l, err = p.login(JavaOfTools()); err != nil {
+	if l, err = p.login(j); err != nil {
 		return Login{}, nil, fmt.Errorf("%s: %w", file, err)
 	}
 	for _, key := range slices.Sorted(maps.Keys(p)) {
@@ -161,7 +166,7 @@ func (p javaProperties) tls(j Java) (*TLS, error) {
 	}
 	// These are the keys of librdkafka, for which the location "probe" means the system's CAs.
 	if t.CAs == nil && p["ssl.ca.location"] != "" && p["ssl.ca.location"] != "probe" {
-		t.CAFile = p.take("ssl.ca.location")
+		t.CAFile = j.Path(p.take("ssl.ca.location"))
 		note("ssl.ca.location", t.readCAs(t.CAFile, ofCAs))
 	}
 	if t.CAs == nil && p["ssl.ca.pem"] != "" {
@@ -178,8 +183,8 @@ func (p javaProperties) tls(j Java) (*TLS, error) {
 	}
 	t.Insecure = slices.Contains([]string{"false", "f", "0"}, strings.ToLower(p.take("enable.ssl.certificate.verification")))
 	if t.Certificate == nil && p["ssl.certificate.location"] != "" {
-		t.CertFile = p.take("ssl.certificate.location")
-		t.KeyFile = p.take("ssl.key.location")
+		t.CertFile = j.Path(p.take("ssl.certificate.location"))
+		t.KeyFile = j.Path(p.take("ssl.key.location"))
 		note("ssl.certificate.location", t.readKeys(t.CertFile, t.KeyFile, opening))
 	}
 	faults = append(faults, p.revocation(j, &t))
@@ -261,7 +266,7 @@ func (p javaProperties) sasl(j Java) (*SASL, error) {
 func (p javaProperties) kerberos(j Java, options map[string]string) (*SASL, error) {
 	k := j.kerberos()
 	k.Service = cmp.Or(p.take("sasl.kerberos.service.name"), options["serviceName"])
-	k.Keytab = p.take("sasl.kerberos.keytab")
+	k.Keytab = j.Path(p.take("sasl.kerberos.keytab"))
 	s := &SASL{Mechanism: GSSAPI, Username: cmp.Or(options["principal"], p.take("sasl.kerberos.principal")), Password: noPassword, Kerberos: k}
 	switch {
 	case strings.EqualFold(options["useKeyTab"], "true"):

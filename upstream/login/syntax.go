@@ -32,7 +32,7 @@ func ReadUnresolved(file string) (map[string]string, error) {
 
 // readClientProperties reads the file of a Java client or of librdkafka. It replaces the variables of the file's
 // config.providers. As in Kafka, a variable without a value stays unchanged.
-func readClientProperties(file string) (javaProperties, error) {
+func readClientProperties(file string, j Java) (javaProperties, error) {
 	content, isUnicode, err := textfile.ReadUnicode(file, maxFileSize)
 	if err != nil {
 		return nil, err
@@ -50,7 +50,7 @@ func readClientProperties(file string) (javaProperties, error) {
 	if err != nil {
 		return nil, err
 	}
-	p, err = p.resolve(Java{})
+	p, err = p.resolve(j)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}

@@ -60,7 +60,7 @@ func TestReadProperties(t *testing.T) {
 	t.Setenv("NODE", "7")
 	dir := files(t, "config.providers=env\nconfig.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider\n"+
 		"node.id=${env:NODE}\nsecurity.protocol=SSL\nssl.keystore.location=DIR/client.pem\nssl.endpoint.identification.algorithm=none")
-	p, err := readClientProperties(filepath.Join(dir, "client.properties"))
+	p, err := readClientProperties(filepath.Join(dir, "client.properties"), Java{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -75,7 +75,7 @@ func TestSecretsThatAreNotUTF8(t *testing.T) {
 	if _, err := SecretFile(file)(); !errors.Is(err, textfile.ErrNotUTF8) {
 		t.Errorf("as a password: %v", err)
 	}
-	if _, err := readClientProperties(file); !errors.Is(err, errValueNotUTF8) {
+	if _, err := readClientProperties(file, Java{}); !errors.Is(err, errValueNotUTF8) {
 		t.Errorf("as properties of librdkafka: %v", err)
 	}
 	if p, err := ReadUnresolved(file); err != nil || p["sasl.password"] != "grün" {

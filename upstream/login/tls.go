@@ -42,9 +42,12 @@ type TLS struct {
 	// Warnings say which entries of the files are not used.
 	Warnings []string
 
-	// keys are all of a key store that has several.
-	keys *tlsfile.Keys
+	// keys are all of the key store, if one was read.
+	keys tlsfile.Keys
 }
+
+// Keys returns all keys of the key store that was read.
+func (t *TLS) Keys() tlsfile.Keys { return t.keys }
 
 // Config returns a new configuration for handshakes with brokers. The dialer sets ServerName, which Go then checks.
 func (t *TLS) Config() *tls.Config {
@@ -53,7 +56,7 @@ func (t *TLS) Config() *tls.Config {
 	if len(t.CAs) > 0 {
 		c.RootCAs = tlsfile.Pool(t.CAs)
 	}
-	if t.keys != nil {
+	if len(t.keys.All()) > 1 {
 		c.GetClientCertificate = t.keys.Choose
 	} else if t.Certificate != nil {
 		c.Certificates = []tls.Certificate{*t.Certificate}
@@ -70,10 +73,16 @@ func (t *TLS) Config() *tls.Config {
 func (t *TLS) ConfigFor(host string) *tls.Config {
 	c := t.Config()
 	c.ServerName = host
-	if !c.InsecureSkipVerify && host != "" {
-		c.InsecureSkipVerify, c.VerifyConnection = true, verifier(c.RootCAs, host)
-	}
+	VerifyAsJava(c)
 	return c
+}
+
+// VerifyAsJava makes a configuration that checks its ServerName do so by Java's rules.
+func VerifyAsJava(c *tls.Config) {
+	if !c.InsecureSkipVerify && c.ServerName != "" {
+		c.InsecureSkipVerify = true
+		c.VerifyConnection = verifier(c.RootCAs, c.ServerName)
+	}
 }
 
 // Accepts returns why a client with these settings refuses a chain from a server at a host, or nil.
@@ -143,9 +152,6 @@ func (t *TLS) setKeys(cert, key tlsfile.File, o keyOptions) error {
 	}
 	t.Certificate = keys.First()
 	t.KeyAlias = o.alias.Name
-	t.keys = nil
-	if len(keys.All()) > 1 {
-		t.keys = &keys
-	}
+	t.keys = keys
 	return nil
 }

@@ -43,7 +43,7 @@ const OtherPorts = "choose other ports with both --port and --admin, e.g. --port
 
 // Init returns the text of a configuration file. It names files and variables, never a secret.
 func (c *Cluster) Init(at Ports) (string, error) {
-	if err := loginconfig.Check(c.login); err != nil {
+	if err := config.CheckLogin(c.login); err != nil {
 		return "", err
 	}
 	if _, err := c.parse(at, ""); err != nil { // the files of the login may be those of another machine

@@ -10,6 +10,7 @@
 package certs
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/tls"
@@ -26,6 +27,7 @@ import (
 	"tiergate/internal/input/tlsfile"
 	"tiergate/internal/program"
 	"tiergate/proxy/identity"
+	"tiergate/upstream/login"
 )
 
 // pollEvery is the time between two reads of the files, which have a few KB.
@@ -57,6 +59,8 @@ type source struct {
 	current atomic.Pointer[material]
 	// hosts returns the hosts that clients verify. It is nil unless the block is that of a server.
 	hosts func() []string
+	// asJava is true if the names of brokers are checked by Java's rules, because the block is a client's properties.
+	asJava bool
 	// reported is failed, once that has been logged.
 	reported atomic.Pointer[error]
 
@@ -144,9 +148,9 @@ func (s *Store) addCluster(of config.NamedCluster) {
 		if of.Name != "" {
 			name = fmt.Sprintf("upstream of cluster %q", of.Name)
 		}
-		s.upstream[of.Name] = s.add(name, []string{"upstream", "", string(of.Name)},
-			append(t.PasswordFiles(), t.CAFile, t.CertFile, t.KeyFile),
+		s.upstream[of.Name] = s.add(name, []string{"upstream", "", string(of.Name)}, t.Files(),
 			func() (*material, error) { return loadUpstream(name, t) })
+		s.upstream[of.Name].asJava = t.HasCommandConfig()
 		s.addIdentities(name, of.Name, t)
 	}
 	for _, l := range of.Listeners {
@@ -201,9 +205,13 @@ func (s *Store) Broker(cluster config.Name) func(serverName string) *tls.Config 
 	}
 	return func(serverName string) *tls.Config {
 		c := src.current.Load().config
-		if c.ServerName == "" {
-			c = c.Clone()
-			c.ServerName = serverName
+		if c.ServerName != "" && !src.asJava {
+			return c
+		}
+		c = c.Clone()
+		c.ServerName = cmp.Or(c.ServerName, serverName)
+		if src.asJava {
+			login.VerifyAsJava(c)
 		}
 		return c
 	}

@@ -18,6 +18,7 @@ import (
 	"tiergate/config"
 	"tiergate/rewrite"
 	"tiergate/upstream"
+	"tiergate/upstream/login"
 	"tiergate/upstream/monitor"
 )
 
@@ -66,7 +67,10 @@ func (c *Current) newClient(in *Set, of config.NamedCluster) (_ *Client, err err
 	opts := upstreamOptions(in.Config, of, c.opts.Software, log, metrics)
 	opts.Security = security(in.Config, of)
 	opts.Names = c.opts.Names
-	opts.Explain = ExplainTLSAs(c.opts.Names)
+	if file := of.Upstream.CommandConfig; file != "" {
+		opts.Names = login.Flags{CommandConfig: string(file)}.Names()
+	}
+	opts.Explain = ExplainTLSAs(opts.Names)
 	opts.TLS = in.loginTLS
 	opts.SASL = cmp.Or(opts.SASL, c.opts.Login.SASL)
 	if of.Upstream.TLS != nil {

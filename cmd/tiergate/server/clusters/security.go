@@ -73,6 +73,9 @@ func authentication(of *config.SASL) *login.SASL {
 		TokenFile: string(of.TokenFile), TokenEndpoint: string(of.TokenEndpoint), Scopes: texts(of.Scopes), Extensions: map[string]string{},
 		TokenTLS: tokenTLS(of.TokenEndpointTLS),
 	}
+	if s.TokenTLS == nil {
+		s.TokenTLS = of.CommandConfigTokenTLS()
+	}
 	if of.Mechanism == config.SASLGSSAPI {
 		s.Kerberos = &login.Kerberos{Keytab: string(of.KeytabFile), Service: string(of.ServiceName), Config: string(of.Krb5ConfFile)}
 	}
