@@ -100,7 +100,7 @@ func (o Options) withDefaults() (Options, error) {
 		o.Explain = func(err error) error { return err }
 	}
 	if o.Names == (login.Names{}) {
-		o.Names = login.Names{TLS: "upstream.tls", SASL: "upstream.sasl", Groups: tlsgroup.SmallInConfig}
+		o.Names = NamesInConfig()
 	}
 	if o.ClientID == "" {
 		o.ClientID = "tiergate"
@@ -162,4 +162,9 @@ func splitAddress(address string) (host string, port uint16, err error) {
 		return "", 0, fmt.Errorf("%q: want host:port with a port from 1 to 65535", address)
 	}
 	return host, uint16(n), nil
+}
+
+// NamesInConfig returns the keys of a configuration for TLS and SASL.
+func NamesInConfig() login.Names {
+	return login.Names{TLS: "upstream.tls", SASL: "upstream.sasl", Groups: tlsgroup.SmallInConfig}
 }

@@ -74,8 +74,7 @@ func TestLoginWithoutAConfiguration(t *testing.T) {
 		}
 		return text
 	}
-	t.Setenv("TIERGATE_PASSWORD", secret)
-	for key, login := range map[string][]string{"password_file: ": append(sasl, "--tls-ca", ca), "password_env: TIERGATE_PASSWORD": {"--command-config", properties}} {
+	for key, login := range map[string][]string{"password_file: ": append(sasl, "--tls-ca", ca), "command_config: ": {"--command-config", properties}} {
 		flags := append([]string{"-b", cluster.Addresses()[0]}, login...)
 		f("by tiergate", append([]string{"check"}, flags...)...)
 		printed, _, _ := strings.Cut(f(key, append([]string{"init"}, flags...)...), "\nnote: ") // of standard error

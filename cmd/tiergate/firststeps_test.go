@@ -94,8 +94,7 @@ func TestFirstStepsWithSASLAndTLS(t *testing.T) {
 		t.Errorf("the copy with the password: %v, %v; want mode 0600", stat, err)
 	}
 	wantServed(t, wantCommand(t, program.ExitOK, `"earliest_pending_upload":4200`, "offsets", "--json", "-b", address, "--command-config", local))
-	wantCommand(t, program.ExitOK, "note: before you use the configuration, set the environment variable TIERGATE_PASSWORD to the password",
-		"init", "-b", broker, "--command-config", properties)
+	wantCommand(t, program.ExitOK, "command_config: "+strconv.Quote(properties), "init", "-b", broker, "--command-config", properties)
 
 	fixture.Await(t, "what clients need", func() bool { return strings.Contains(p.out.String(), "Try: ") })
 	if want := "\n  " + write.Args[2] + "\nTry: tiergate offsets -b " + address + " --command-config 'local-my client.properties'\n"; !strings.Contains(p.out.String(), want) {

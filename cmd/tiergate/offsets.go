@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 
+	"tiergate/cmd/tiergate/inspect/bootstrap"
 	"tiergate/cmd/tiergate/inspect/offsets"
 	"tiergate/upstream/monitor/overdue"
 )
@@ -25,7 +26,7 @@ func (c *OffsetsCmd) Help() string {
 		`Internal topics are listed only if they are named.
 
 Brokers of Kafka 3.9 to 4.1 do not serve -6, so the command computes it, and says so in a note. ` +
-		`For Kafka 3.6 to 3.8, use tiergate's bootstrap address.
+		`For Kafka 3.6 to 3.8, give tiergate's bootstrap address to -b. With a configuration, the command connects to the brokers of its upstream.
 
 In a terminal, the verdict follows the table: which partitions are overdue, why, and the commands that help. ` +
 		`A partition is overdue once a closed segment has been due for upload for more than 2 minutes, or --overdue-after. ` +
@@ -46,13 +47,14 @@ Examples:
 
     tiergate offsets -b 127.0.0.1:9092 --topic 'orders-*'
     tiergate offsets -b 127.0.0.1:9092 --check
+    tiergate offsets tiergate.yaml --check
     tiergate offsets --bootstrap-servers 127.0.0.1:9192 --topic orders --json | jq .records_pending
     tiergate offsets --bootstrap-servers kafka.example.com:9094 --command-config client.properties --watch
 
 Exit codes:
 
     0   every offset was returned; with --check, no partition is overdue or catching up
-    1   no broker can be reached, or a topic does not exist
+    1   the configuration is invalid, no broker can be reached, or a topic does not exist
     2   some offsets are missing because of errors, or because a broker is too old
     4   with --check: a partition is overdue
     5   with --check: a partition is catching up or has no verdict, or none is tiered
@@ -67,7 +69,7 @@ func (c *OffsetsCmd) Validate() error {
 	if c.OverdueAfter != 0 && c.OverdueAfter < overdue.LeastAfter {
 		return fmt.Errorf("invalid --overdue-after %v: want at least %v, because brokers look for closed segments only that often", c.OverdueAfter, overdue.LeastAfter)
 	}
-	return nil
+	return c.ConfigFile.Check(bootstrap.Flags{BootstrapServers: c.BootstrapServers, Forwards: c.Forwards, Flags: c.Flags})
 }
 
 // Run requests the offsets and prints them.

@@ -12,10 +12,10 @@ import (
 )
 
 // ReloadCmd is `tiergate reload`.
-type ReloadCmd struct{ admin.Client }
+type ReloadCmd struct{ admin.Target }
 
 // UpgradeCmd is `tiergate upgrade`.
-type UpgradeCmd struct{ admin.Client }
+type UpgradeCmd struct{ admin.Target }
 
 const changeExitCodes = `
 
@@ -32,7 +32,12 @@ func (c *ReloadCmd) Help() string {
 		`previous one stays in use. Connections stay open, unless the new configuration no longer has their address.
 
 The command gets the process id from the admin port, and sends SIGHUP. ` +
-		`Run it on the same machine and in the same container, as the same user or as root.` + changeExitCodes
+		`Run it on the same machine and in the same container, as the same user or as root. ` +
+		`A file on the command line only says where the admin port is. The process reads the file that it was started with.
+
+Example:
+
+    tiergate reload tiergate.yaml` + changeExitCodes
 }
 
 // Help returns the text for --help.
@@ -44,7 +49,11 @@ func (c *UpgradeCmd) Help() string {
 		`or OpenRC's supervise-daemon, and under supervisord.
 
 The command gets the process id from the admin port, and sends SIGUSR2. ` +
-		`Run it on the same machine and in the same container, as the same user or as root.` + changeExitCodes
+		`Run it on the same machine and in the same container, as the same user or as root.
+
+Example:
+
+    tiergate upgrade tiergate.yaml` + changeExitCodes
 }
 
 // Run waits until the configuration was reloaded.

@@ -42,13 +42,14 @@ With --json, each line is an object with the keys topic, partition, replica, lea
 Examples:
 
     tiergate replicas -b kafka:9092
+    tiergate replicas tiergate.yaml
     tiergate replicas -b kafka:9092 --node 4 --read
     tiergate replicas -b kafka:9092 --topic 'orders-*' --json | jq 'select(.damaged)'
 
 Exit codes:
 
     0   no problem; replicas may be building or not in sync. Before Kafka 3.9, or with another metadata manager, the remote log is not checked
-    1   no broker can be reached, or a topic or the node does not exist
+    1   the configuration is invalid, no broker can be reached, or a topic or the node does not exist
     2   a replica is neither intact nor building, a partition has no leader or has lost uploads, a remote log could not be checked, or this user may not describe all topics
     64  invalid command line`
 }

@@ -52,7 +52,7 @@ func (c *ServeCmd) Help() string {
 		`The map of addresses is printed first. tiergate also starts while a cluster ` +
 		`cannot be reached: /readyz reports it, and tiergate keeps trying.
 
-With --bootstrap-servers, tiergate uses the configuration that "tiergate init" would print: ` +
+With --bootstrap-servers, tiergate uses the configuration that "tiergate init" would print without --host: ` +
 		`one port on 127.0.0.1 for each broker that it finds at the start. ` +
 		`These ports have no TLS, and clients log in with their own SASL. tiergate prints the settings that clients need. ` +
 		`If the login has a client certificate, all clients would use it, so tiergate starts only with --share-identity. ` +

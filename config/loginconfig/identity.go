@@ -26,22 +26,35 @@ var ErrUndecided = errors.New("every client would reach the brokers with your cl
 	"so any user of this machine could use that certificate. If that is intended, add --share-identity")
 
 // choices are the lines of upstream.tls for a login that is Undecided.
-const choices = `    # Choose how clients reach the brokers. Either everyone who can connect to a listener uses cert_file:
+const choices = `    # Choose how clients reach the brokers. Either everyone who can connect to a listener uses tiergate's certificate:
     # share_identity: true
     # Or each client keeps its own identity. The issuer is a CA that the brokers trust, and
     # the listener needs tls: {cert_file: FILE, key_file: FILE, client_ca_file: FILE}.
     # client_identity: {allowed_subjects: ["CN=*"], issuer: {cert_file: FILE, key_file: FILE}}
 `
 
-// Apply adds the choice to the YAML of a login. Without a choice, it adds comments that name the alternatives.
-func (s Sharing) Apply(l login.Login, yaml string) string {
-	if !HasCertificate(l) {
+// Choice returns the lines of upstream.tls for the choice, or "" if the login needs none. Without a choice, they are
+// comments that name the alternatives.
+func (s Sharing) Choice(l login.Login) string {
+	switch {
+	case !HasCertificate(l):
+		return ""
+	case s.ShareIdentity:
+		return "    share_identity: true # everyone who can connect to a listener uses tiergate's certificate\n"
+	}
+	return choices
+}
+
+// AddToTLS adds lines to the block tls in the YAML of a login that has TLS.
+func AddToTLS(yaml, lines string) string {
+	if lines == "" {
 		return yaml
 	}
-	lines := choices
-	if s.ShareIdentity {
-		lines = "    share_identity: true # everyone who can connect to a listener uses cert_file\n"
-	}
 	const head = "  tls:\n"
-	return strings.Replace(yaml, head, head+lines, 1)
+	for _, old := range []string{head, emptyTLS} {
+		if strings.Contains(yaml, old) {
+			return strings.Replace(yaml, old, head+lines, 1)
+		}
+	}
+	return yaml + head + lines
 }

@@ -20,6 +20,9 @@ import (
 	"tiergate/upstream/login"
 )
 
+// emptyTLS is the block tls with only defaults.
+const emptyTLS = "  tls: {}\n"
+
 // block is a mapping below upstream.
 type block struct {
 	text string
@@ -102,7 +105,7 @@ func tlsBlock(t *login.TLS, f login.Flags) (b block) {
 	}
 	head := "  tls:\n"
 	if b.text == "" {
-		head = "  tls: {}\n"
+		head = emptyTLS
 	}
 	if t.AnyHost && len(t.CAs) == 0 { // anybody can get a certificate from the system's CAs
 		head = "  # Unlike with the properties, host names are verified: " +

@@ -8,12 +8,15 @@ package loginconfig
 import (
 	"crypto/x509"
 	"encoding/pem"
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 
 	"tiergate/config"
 	"tiergate/internal/input/strictyaml"
+	"tiergate/internal/input/textfile"
 	"tiergate/upstream/login"
 )
 
@@ -23,6 +26,29 @@ type Keys struct {
 	YAML string
 	// ToDo is what the user must do before the keys work.
 	ToDo []string
+	// ByReference is true if the keys only name a properties file.
+	ByReference bool
+	// Copied says why Refer has translated a properties file instead, or is nil.
+	Copied error
+}
+
+// Refer returns upstream.command_config for a login from a properties file, so that its secrets stay in one place.
+// For other flags it is Translate, and so it is if the file would not give a service the same login.
+func Refer(l login.Login, f login.Flags) Keys {
+	translated := Translate(l, f)
+	if f.CommandConfig == "" {
+		return translated
+	}
+	file := textfile.Absolute(f.CommandConfig)
+	ofService, err := config.ReadCommandConfig(config.File(file))
+	if err == nil && Translate(ofService, f).YAML != translated.YAML {
+		err = errors.New("it depends on KAFKA_OPTS or on the working directory")
+	}
+	if err != nil {
+		translated.Copied = err
+		return translated
+	}
+	return Keys{YAML: fmt.Sprintf("  command_config: %s # TLS and SASL\n", strictyaml.Quote(file)), ByReference: true}
 }
 
 // Translate returns the keys of a login that was read from the flags f. They name the user's own files.

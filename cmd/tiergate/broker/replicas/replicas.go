@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -18,7 +17,6 @@ import (
 
 	"tiergate/cmd/tiergate/inspect/bootstrap"
 	"tiergate/cmd/tiergate/inspect/offsets"
-	"tiergate/cmd/tiergate/shell"
 	"tiergate/internal/output"
 	"tiergate/internal/program"
 	"tiergate/upstream/login"
@@ -27,7 +25,9 @@ import (
 
 // Options are the flags of `tiergate replicas`.
 type Options struct {
-	BootstrapServers []string      `required:"" short:"b" aliases:"bootstrap-server" placeholder:"HOST:PORT" help:"Brokers, or tiergate's bootstrap address."`
+	bootstrap.ConfigFile `embed:""`
+
+	BootstrapServers []string      `short:"b" aliases:"bootstrap-server" placeholder:"HOST:PORT" help:"Brokers, or tiergate's bootstrap address."`
 	Topic            []string      `placeholder:"TOPIC" short:"t" help:"Topics to list, by name or with * and ?; may be repeated. Default: all with remote storage."`
 	Node             *int32        `placeholder:"ID" help:"List only the replicas on this node."`
 	Read             bool          `help:"Also read the oldest and the newest batch that is only in remote storage, through each replica's own broker, and compare the replicas' transactions. Needs READ on the topics."`
@@ -93,13 +93,13 @@ func (c *Options) Validate() error {
 	case c.Sample < 1:
 		return fmt.Errorf("invalid --sample %d: want at least 1", c.Sample)
 	}
-	return nil
+	return c.Check(bootstrap.Flags{BootstrapServers: c.BootstrapServers, Forwards: c.Forwards, Flags: c.Flags})
 }
 
 // List surveys the replicas and prints them. software is the version that is sent to brokers.
 func (c *Options) List(ctx context.Context, software string, out, stderr io.Writer) error {
 	options := bootstrap.Options{ClientID: "tiergate-replicas", Software: software, Timeout: c.Timeout, Forwards: c.Forwards}
-	client, err := bootstrap.Open(ctx, c.BootstrapServers, c.Flags, options)
+	client, err := c.Open(ctx, c.BootstrapServers, c.Flags, options)
 	if err != nil {
 		return err
 	}
@@ -134,8 +134,7 @@ func (c *Options) List(ctx context.Context, software string, out, stderr io.Writ
 func (c *Options) request(ctx context.Context, client *bootstrap.Client, earlier []*survey.Partition, onProgress func(survey.Progress)) (report, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	kafka := shell.Kafka{Bootstrap: strings.Join(c.BootstrapServers, ","), CommandConfig: c.CommandConfig}
-	found := report{node: c.Node, read: c.Read, tools: tools{kafka}}
+	found := report{node: c.Node, read: c.Read, tools: tools{client.Tools()}}
 	opts := survey.Options{
 		Timeout: c.Timeout / 6, Node: c.Node, OnProgress: onProgress,
 		Read: c.Read, Sample: c.Sample, Transactions: c.Read, RemoteLog: true, Earlier: earlier,

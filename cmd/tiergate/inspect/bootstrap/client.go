@@ -1,7 +1,7 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package bootstrap connects to a cluster with only the flags of a command, without a configuration file. It also
+// Package bootstrap connects a command to a cluster, by its flags or by a configuration file. It also
 // generates a configuration that fits the cluster.
 package bootstrap
 
@@ -26,11 +26,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"tiergate/cmd/tiergate/server/clusters"
+	"tiergate/cmd/tiergate/shell"
 	"tiergate/config"
 	"tiergate/internal/input/parse"
 	"tiergate/internal/input/tlsgroup"
 	"tiergate/internal/program"
 	"tiergate/internal/tcp"
+	"tiergate/upstream"
 	"tiergate/upstream/login"
 	"tiergate/upstream/login/lockout"
 	"tiergate/upstream/lookup"
@@ -48,9 +50,13 @@ const (
 type Client struct {
 	*kgo.Client
 	servers   []string
-	flags     login.Flags
-	login     login.Login
+	security  upstream.Security
 	connectTo config.ConnectTo
+	hosts     config.Hosts
+	// If the client is fromFile, login is empty, and flags has at most the CommandConfig of that configuration.
+	fromFile bool
+	flags    login.Flags
+	login    login.Login
 	// Note says which keys of a properties file are ignored, or is empty.
 	Note string
 
@@ -77,22 +83,36 @@ func Open(ctx context.Context, servers []string, flags login.Flags, o Options) (
 	if c.servers, err = parse.Brokers(servers...); err != nil {
 		return nil, &program.Exit{Code: program.ExitUsage, Err: fmt.Errorf("--bootstrap-servers: %w", err)}
 	}
-	if len(c.servers) > 1 {
-		c.brokers.silentFor = o.Timeout / 2
-	}
 	if c.connectTo, err = o.Forwards.Mapping(); err != nil {
 		return nil, err
 	}
+	return c, c.open(ctx, o, func() (err error) {
+		if c.login, c.Note, err = flags.Login(); err != nil {
+			return err
+		}
+		c.security = upstream.Security{SASL: c.login.SASL, Names: flags.Names(), Explain: clusters.ExplainTLSAs(flags.Names())}
+		if c.login.TLS != nil {
+			c.security.TLS = c.login.TLS.ConfigFor
+		}
+		return nil
+	})
+}
+
+// open creates the Kafka client, after read has filled in the settings that come from files.
+func (c *Client) open(ctx context.Context, o Options, read func() error) error {
 	reading, cancel := context.WithTimeout(ctx, max(o.Timeout, minReadTime))
 	defer cancel()
-	opts, err := program.Read(reading, func() (_ []kgo.Opt, err error) {
-		if c.login, c.Note, err = flags.Login(); err != nil {
+	opts, err := program.Read(reading, func() ([]kgo.Opt, error) {
+		if err := read(); err != nil {
 			return nil, err
 		}
 		return c.loginOptions(ctx)
 	})
 	if err != nil {
-		return nil, err
+		return err
+	}
+	if len(c.servers) > 1 {
+		c.brokers.silentFor = o.Timeout / 2
 	}
 	c.Client, err = kgo.NewClient(append(opts,
 		kgo.SeedBrokers(c.servers...),
@@ -104,21 +124,31 @@ func Open(ctx context.Context, servers []string, flags login.Flags, o Options) (
 		// A bootstrap server that does not respond must leave time for the next one.
 		kgo.RequestTimeoutOverhead(min(max(o.Timeout/4, time.Second), 10*time.Second)),
 	)...)
-	return c, err
+	return err
+}
+
+// Tools returns the writer of commands with which Kafka's own tools reach the cluster.
+func (c *Client) Tools() shell.Kafka {
+	return shell.Kafka{Bootstrap: strings.Join(c.servers, ","), CommandConfig: c.flags.CommandConfig}
+}
+
+// ToolsLackLogin reports whether the client has TLS or SASL, but no properties file that Kafka's tools could use.
+func (c *Client) ToolsLackLogin() bool {
+	return c.flags.CommandConfig == "" && (c.security.TLS != nil || c.security.SASL != nil)
 }
 
 // loginOptions returns the options for TLS and SASL. A command that continues after errors, such as
 // offsets --watch, must not send a refused secret in every round.
 func (c *Client) loginOptions(ctx context.Context) ([]kgo.Opt, error) {
-	if c.login.SASL == nil {
+	if c.security.SASL == nil {
 		return []kgo.Opt{kgo.Dialer(c.dial)}, nil
 	}
-	first, err := c.login.SASL.Authenticator()
+	first, err := c.security.SASL.Authenticator()
 	if err != nil {
 		return nil, err
 	}
 	guard := lockout.NewGuard(context.WithoutCancel(ctx), first.(lockout.Mechanism), c.servers, lockout.Events{})
-	mechanism, err := guard.NewMechanism(c.login.SASL.Authenticator)
+	mechanism, err := guard.NewMechanism(c.security.SASL.Authenticator)
 	if err != nil {
 		return nil, err
 	}
@@ -135,7 +165,7 @@ func (c *Client) loginOptions(ctx context.Context) ([]kgo.Opt, error) {
 // dial returns a connection for Kafka's frames.
 func (c *Client) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	dial := c.dialTCP
-	if c.login.TLS != nil {
+	if c.security.TLS != nil {
 		dial = c.dialTLS
 	}
 	conn, err := dial(ctx, network, address)
@@ -152,7 +182,7 @@ func (c *Client) dialTCP(ctx context.Context, network, address string) (net.Conn
 	}
 	// If packets are dropped, a request can end before its dial does.
 	c.refused.Store(address, &net.OpError{Op: "dial", Net: network, Err: os.ErrDeadlineExceeded})
-	conn, err := (&net.Dialer{Timeout: dialTime}).DialContext(ctx, network, c.connectTo.Lookup(address))
+	conn, err := c.dialHost(ctx, network, c.connectTo.Lookup(address))
 	if errors.As(err, new(*net.DNSError)) && !slices.Contains(c.servers, address) {
 		return nil, fmt.Errorf("%w; %s", err, c.connectToRemedy(address))
 	}
@@ -161,21 +191,43 @@ func (c *Client) dialTCP(ctx context.Context, network, address string) (net.Conn
 	}
 
 	c.refused.Delete(address)
+	if len(c.security.Preamble) > 0 {
+		if _, err := conn.Write(c.security.Preamble); err != nil { // It fits into the empty buffer, so it cannot block.
+			_ = conn.Close()
+			return nil, err
+		}
+	}
 	return c.unconfirmed(conn), nil
+}
+
+// dialHost follows upstream.hosts. The addresses of a name share the time for a dial.
+func (c *Client) dialHost(ctx context.Context, network, address string) (conn net.Conn, err error) {
+	host, port, _ := net.SplitHostPort(address)
+	ips := c.hosts.Lookup(host)
+	dialer := net.Dialer{Timeout: dialTime / time.Duration(max(len(ips), 1))}
+	if len(ips) == 0 {
+		return dialer.DialContext(ctx, network, address)
+	}
+	for _, ip := range ips {
+		if conn, err = dialer.DialContext(ctx, network, net.JoinHostPort(ip.String(), port)); err == nil {
+			break
+		}
+	}
+	return conn, err
 }
 
 // unconfirmed makes a close without a response count like a refused dial.
 func (c *Client) unconfirmed(conn net.Conn) net.Conn {
 	refused := func(err error) error {
-		if !c.responded.Load() && c.login.TLS == nil { // For the opposite mistake, see wrongProtocol.
-			err = fmt.Errorf("%w; if the broker is running, it may require TLS (%s)", err, c.flags.Names().TLS)
+		if !c.responded.Load() && c.security.TLS == nil { // For the opposite mistake, see wrongProtocol.
+			err = fmt.Errorf("%w; if the broker is running, it may require TLS (%s)", err, c.security.Names.TLS)
 		}
 		return fmt.Errorf("%w; if this is a port of tiergate, its log has the cause", err)
 	}
 	return &tcp.Unconfirmed{Conn: conn, Confirmed: func() { c.responded.Store(true) }, Refused: refused}
 }
 
-// dialTLS checks the broker's name as Java does.
+// dialTLS makes the handshake. With flags, the broker's name is checked as Java does.
 func (c *Client) dialTLS(ctx context.Context, network, address string) (net.Conn, error) {
 	deadline := time.Now().Add(dialTime)
 	conn, err := c.dialTCP(ctx, network, address)
@@ -184,18 +236,18 @@ func (c *Client) dialTLS(ctx context.Context, network, address string) (net.Conn
 	}
 
 	host, _, _ := net.SplitHostPort(address)
-	secured := tls.Client(conn, c.login.TLS.ConfigFor(host))
+	secured := tls.Client(conn, c.security.TLS(host))
 	// kgo tries another broker after the timeout of a read, but not after that of a context.
 	_ = conn.SetDeadline(deadline) // If it fails, so does the handshake.
 	defer func() { _ = conn.SetDeadline(time.Time{}) }()
 	if err := secured.HandshakeContext(ctx); err != nil {
 		_ = conn.Close()
 		if errors.Is(err, tcp.ErrClosedAtOnce) || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, context.DeadlineExceeded) {
-			err = fmt.Errorf("%w%s", err, tlsgroup.Hint(c.flags.Names().Groups))
+			err = fmt.Errorf("%w%s", err, tlsgroup.Hint(c.security.Names.Groups))
 		}
 		return nil, err
 	}
-	verifiesHost := !c.login.TLS.AnyHost && !c.login.TLS.Insecure
+	verifiesHost := !c.fromFile && !c.login.TLS.AnyHost && !c.login.TLS.Insecure
 	if verifiesHost && secured.ConnectionState().PeerCertificates[0].VerifyHostname(host) != nil {
 		c.onlyAsJava.Store(true)
 	}
@@ -214,8 +266,8 @@ func (c *Client) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, _ n
 // Explain adds the errors of the other bootstrap servers, and of an advertised address that cannot be dialed.
 func (c *Client) Explain(err error) error {
 	explainer := login.Explainer{
-		Names: c.flags.Names(), Plaintext: c.login.TLS == nil,
-		SASL: c.login.SASL, TLS: clusters.ExplainTLSAs(c.flags.Names()),
+		Names: c.security.Names, Plaintext: c.security.TLS == nil,
+		SASL: c.security.SASL, TLS: c.security.Explain,
 	}
 	cause := c.controllerPort(err)
 	if cause == nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"tiergate/upstream"
 	"tiergate/upstream/login"
 )
 
@@ -20,8 +21,9 @@ func TestRefusedUser(t *testing.T) {
 		"gr\xfcn": ", whose password is not UTF-8 (is it Windows-1252?)",
 		" right":  ", whose password begins or ends with white space",
 	} {
-		c := &Client{servers: []string{"kafka:9093"}, flags: login.Flags{CommandConfig: "client.properties"}, login: login.Login{
-			SASL: &login.SASL{Mechanism: login.Plain, Username: "alice", Password: func() (string, error) { return password, nil }},
+		c := &Client{servers: []string{"kafka:9093"}, security: upstream.Security{
+			Names: login.Flags{CommandConfig: "client.properties"}.Names(),
+			SASL:  &login.SASL{Mechanism: login.Plain, Username: "alice", Password: func() (string, error) { return password, nil }},
 		}}
 		want := `kafka:9093: the broker refuses user "alice" (PLAIN) of client.properties` + cause +
 			": SASL_AUTHENTICATION_FAILED: Authentication failed: Invalid username or password"

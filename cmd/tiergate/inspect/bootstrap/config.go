@@ -8,7 +8,9 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"net"
 	"slices"
+	"strconv"
 	"strings"
 
 	"tiergate/cmd/tiergate/server/clusters"
@@ -20,9 +22,9 @@ import (
 	"tiergate/upstream/login"
 )
 
-// Ports are the flags that say where a generated configuration listens, and what its clients get there. All ports are on loopback.
+// Ports are the flags that say where a generated configuration listens, and what its clients get there.
 type Ports struct {
-	Port  uint16 `placeholder:"PORT" help:"Port on 127.0.0.1 that clients connect to. The brokers' ports follow it. Default: 9192."`
+	Port  uint16 `placeholder:"PORT" help:"Port that clients connect to. The brokers' ports follow it. Default: 9192."`
 	Admin string `placeholder:"HOST:PORT" help:"Address of the admin port (admin.address). Default: 127.0.0.1:9644."`
 
 	loginconfig.Sharing `embed:""`
@@ -41,48 +43,31 @@ const (
 // OtherPorts is the remedy for a port that is taken.
 const OtherPorts = "choose other ports with both --port and --admin, e.g. --port 9292 --admin 127.0.0.1:9645"
 
-// Init returns the text of a configuration file. It names files and variables, never a secret.
-func (c *Cluster) Init(at Ports) (string, error) {
-	if err := config.CheckLogin(c.login); err != nil {
-		return "", err
-	}
-	if _, err := c.parse(at, ""); err != nil { // the files of the login may be those of another machine
-		return "", err
-	}
-	return c.text(at, c.loginKeys(at))
-}
-
-// loginKeys returns the keys of upstream for the login.
-func (c *Cluster) loginKeys(at Ports) string {
-	keys := at.Apply(c.login, loginconfig.Translate(c.login, c.flags).YAML)
+// withPlaintextChoice adds upstream.tls: false to the keys of a login whose secret is sent unencrypted.
+func (c *Cluster) withPlaintextChoice(keys string) string {
 	if s := c.login.SASL; c.login.TLS == nil && s != nil && (s.Mechanism == login.Plain || s.Mechanism == login.OAuthBearer) {
 		return "  tls: false # this port of the brokers has no TLS, so the secret of sasl is sent unencrypted\n" + keys
 	}
 	return keys
 }
 
-// InitNotes say what the user must do before the file of Init works.
-func (c *Cluster) InitNotes(at Ports) []string {
-	notes := loginconfig.Translate(c.login, c.flags).ToDo
-	if at.Undecided(c.login) {
-		notes = append(notes, "choose share_identity or client_identity in upstream.tls, as the comments there explain; "+
-			"--share-identity writes the former")
-	}
-	if c.onlyAsJava {
-		notes = append(notes, "give the brokers' certificates their host names as subject alternative names, "+
+// toDo says what the user must do before the keys of the login work.
+func (c *Cluster) toDo(keys loginconfig.Keys) []string {
+	if c.onlyAsJava && !keys.ByReference {
+		return append(keys.ToDo, "give the brokers' certificates their host names as subject alternative names, "+
 			"which a configuration requires, or set upstream.tls.skip_hostname_verification")
 	}
-	return notes
+	return keys.ToDo
 }
 
-// Config returns the configuration whose text Init returns. If the login has settings that a configuration cannot
-// express, Config also returns the login.
+// Config returns a configuration with the ports that Init gives a listener on loopback. If the login needs more than
+// the keys of a configuration, Config also returns the login.
 func (c *Cluster) Config(at Ports) (cfg *config.Config, beside login.Login, err error) {
 	if at.Undecided(c.login) {
 		return nil, beside, fmt.Errorf("%w. To let each client keep its own identity instead, "+
 			`run "tiergate init" with the same flags, and choose client_identity in its file`, loginconfig.ErrUndecided)
 	}
-	if c.flags.CommandConfig != "" || len(c.InitNotes(at)) > 0 {
+	if c.flags.CommandConfig != "" || len(c.toDo(loginconfig.Translate(c.login, c.flags))) > 0 {
 		beside = c.login
 	}
 	cfg, err = c.config(at, beside)
@@ -90,10 +75,15 @@ func (c *Cluster) Config(at Ports) (cfg *config.Config, beside login.Login, err 
 }
 
 func (c *Cluster) config(at Ports, beside login.Login) (*config.Config, error) {
-	if beside != (login.Login{}) {
-		return c.parse(at, "")
+	listener, err := c.loopbackListener(at)
+	if err != nil {
+		return nil, err
 	}
-	return c.parse(at, c.loginKeys(at))
+	if beside != (login.Login{}) {
+		return c.parse(at, "", listener)
+	}
+	keys := loginconfig.AddToTLS(loginconfig.Translate(c.login, c.flags).YAML, at.Choice(c.login))
+	return c.parse(at, c.withPlaintextChoice(keys), listener)
 }
 
 // withoutPorts is Config without listeners and admin port.
@@ -130,12 +120,8 @@ func (l Loaded) Insecure() []string {
 	return clusters.Insecure(of)
 }
 
-func (c *Cluster) parse(at Ports, login string) (*config.Config, error) {
-	text, err := c.text(at, login)
-	if err != nil {
-		return nil, err
-	}
-	cfg, err := config.Parse("the configuration of the flags", []byte(text))
+func (c *Cluster) parse(at Ports, login, listener string) (*config.Config, error) {
+	cfg, err := config.Parse("the configuration of the flags", []byte(c.text(at, login, listener)))
 	if err != nil && strings.Contains(err.Error(), "tiergate itself listens there") {
 		return nil, fmt.Errorf("the new tiergate would listen on a port of --bootstrap-servers %s: name the brokers, or %s",
 			strings.Join(c.servers, ","), OtherPorts)
@@ -143,21 +129,28 @@ func (c *Cluster) parse(at Ports, login string) (*config.Config, error) {
 	return cfg, err
 }
 
-func (c *Cluster) text(at Ports, login string) (string, error) {
+// text returns a configuration with the given keys of the login and of the listener.
+func (c *Cluster) text(at Ports, login, listener string) string {
+	return fmt.Sprintf(`# For a cluster of %s. Next: tiergate check FILE, which names missing ACLs, then tiergate serve FILE.
+upstream:
+  bootstrap_servers: %s
+%slisteners:
+%sadmin:
+  address: %s
+%s`, program.Count(len(c.nodes), "broker"), loginconfig.List(slices.Concat(c.servers, c.spareServers)),
+		loginconfig.ConnectToKeys(c.connectTo)+login, listener, strictyaml.Quote(at.admin()), c.featureKeys)
+}
+
+// loopbackListener returns the YAML of a listener for clients on this machine.
+func (c *Cluster) loopbackListener(at Ports) (string, error) {
 	ports, err := c.nodePorts(at)
 	if err != nil {
 		return "", err
 	}
-	text := fmt.Sprintf(`# For a cluster of %s. Next: tiergate check FILE, then tiergate serve FILE.
-upstream:
-  bootstrap_servers: %s
-%slisteners:
-  # For clients on other machines, listen on 0.0.0.0 and advertise a name of this machine.
+	return fmt.Sprintf(`  # For clients on other machines, run tiergate init with --host.
 %s  - name: clients
     bootstrap: "127.0.0.1:%d"
-%s`, program.Count(len(c.nodes), "broker"), loginconfig.List(slices.Concat(c.servers, c.spareServers)), loginconfig.ConnectToKeys(c.connectTo)+login,
-		c.listenerComment(), at.bootstrap(), nodeKeys(ports))
-	return text + fmt.Sprintf("admin:\n  address: %s\n", strictyaml.Quote(at.admin())) + c.featureKeys, nil
+%s`, c.listenerComment(), at.bootstrap(), nodeKeys(ports, "127.0.0.1", "127.0.0.1")), nil
 }
 
 // listenerComment returns a comment on the settings that clients need at the listener, if these differ from what they
@@ -174,7 +167,10 @@ func (c *Cluster) listenerComment() string {
 
 // nodePorts gives each node id a port after the bootstrap port. If the ids are close together, the ports are a range
 // with room for more nodes. Kept ports stay with their nodes, also with those that are down, and new nodes follow them.
-func (c *Cluster) nodePorts(at Ports) (map[int32]int, error) {
+func (c *Cluster) nodePorts(at Ports) (map[int32]int, error) { return c.portsOf(at, c.withSpareNodes) }
+
+// portsOf is nodePorts with the function that adds the ids of future nodes.
+func (c *Cluster) portsOf(at Ports, withSpare func(first, admin int) []int32) (map[int32]int, error) {
 	_, adminPort, err := parse.Address(at.admin())
 	if err != nil {
 		return nil, &program.Exit{Code: program.ExitUsage, Err: fmt.Errorf("--admin: %w", err)}
@@ -182,7 +178,7 @@ func (c *Cluster) nodePorts(at Ports) (map[int32]int, error) {
 
 	ids, last := c.nodes, at.bootstrap()
 	if len(c.keptPorts) == 0 {
-		ids = c.withSpareNodes(last+1, int(adminPort))
+		ids = withSpare(last+1, int(adminPort))
 	}
 	ports := map[int32]int{}
 	for id, port := range c.keptPorts {
@@ -226,19 +222,23 @@ func (c *Cluster) withSpareNodes(first, admin int) []int32 {
 }
 
 // nodeKeys returns the YAML keys for the ports: a range if both the ids and their ports are consecutive, or else a list.
-func nodeKeys(ports map[int32]int) string {
+func nodeKeys(ports map[int32]int, bind, advertised string) string {
 	ids := slices.Sorted(maps.Keys(ports))
 	least, most := ids[0], ids[len(ids)-1]
 	isRange := true
 	listed := "    node_addresses:\n"
 	for i, id := range ids {
 		isRange = isRange && int(id-least) == i && ports[id]-ports[least] == i
-		listed += fmt.Sprintf("      %d: \"127.0.0.1:%d\"\n", id, ports[id])
+		port := strconv.Itoa(ports[id])
+		entry := strictyaml.Quote(net.JoinHostPort(bind, port))
+		if advertised != bind {
+			entry = fmt.Sprintf("{bind: %s, advertised: %s}", entry, strictyaml.Quote(net.JoinHostPort(advertised, port)))
+		}
+		listed += fmt.Sprintf("      %d: %s\n", id, entry)
 	}
 	if !isRange {
 		return listed
 	}
-	return fmt.Sprintf(
-		"    nodes: \"127.0.0.1:%d-%d\" # for the node ids %d to %d\n    first_node_id: %[3]d\n    advertised_host: 127.0.0.1\n",
-		ports[least], ports[most], least, most)
+	return fmt.Sprintf("    nodes: \"%s:%d-%d\" # for the node ids %d to %d\n    first_node_id: %[4]d\n    advertised_host: %[6]s\n",
+		bind, ports[least], ports[most], least, most, strictyaml.Quote(advertised))
 }

@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"tiergate/cmd/tiergate/server/listeners"
+	"tiergate/config"
 	"tiergate/config/loginconfig"
 	"tiergate/upstream/login"
 )
@@ -69,7 +70,7 @@ func TestKeptPorts(t *testing.T) {
 	f([]int32{1, 101, 201}, []int32{2, 201}, "map[1:9193 2:9196 101:9194 201:9195]")
 }
 
-// The secrets of a properties file become variables, and what a configuration cannot say is said.
+// If a configuration cannot refer to a properties file, its secrets become variables, and what a configuration cannot say is said.
 func TestLoginOfProperties(t *testing.T) {
 	c := &Cluster{servers: []string{"kafka:9092"}, nodes: []int32{0}, flags: login.Flags{CommandConfig: "p"}, login: login.Login{
 		TLS: &login.TLS{
@@ -77,7 +78,7 @@ func TestLoginOfProperties(t *testing.T) {
 		},
 		SASL: &login.SASL{Mechanism: login.OAuthBearer, Username: "id", TokenEndpoint: "https://u:secret@idp/token", Scopes: []string{"a"}, Extensions: map[string]string{"c": "d"}},
 	}}
-	text, err := c.Init(Ports{})
+	text, _, err := c.Init(Ports{}, Public{})
 	for _, want := range []string{
 		"skip_hostname_verification: true", "ca_file: ca.pem # write the CA certificates", `cert_file: "/k.p12"`, "keystore_password_env: TIERGATE_KEYSTORE_PASSWORD #",
 		" password_env: TIERGATE_PASSWORD #", `idp/token"`, `scopes: ["a"]`, `extensions: ["c=d"]`,
@@ -112,6 +113,37 @@ func TestUserWithDollars(t *testing.T) {
 		}}
 		if cfg, _, err := c.Config(Ports{}); err != nil || string(cfg.Upstream.SASL.Username) != user {
 			t.Errorf("%s: got %+v, %v", user, cfg.Upstream.SASL, err)
+		}
+	}
+}
+
+// A listener for other machines has spare ports even if the node ids are far apart.
+func TestSparePortsForOtherMachines(t *testing.T) {
+	for want, nodes := range map[string][]int32{
+		"[0 1 2 3 4 5 6 7 8]":                   {1, 2, 3},
+		"[1 2 101 102 201 202 203 204 205 206]": {1, 101, 201},
+		"[100 101 102 2147483646 2147483647]":   {100, 101, math.MaxInt32 - 1},
+	} {
+		text, _, err := (&Cluster{servers: []string{"kafka:9092"}, nodes: nodes}).Init(Ports{}, Public{Host: "gate"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		cfg, err := config.Parse("init.yaml", []byte(text))
+		if err != nil {
+			t.Fatal(err)
+		}
+		l := cfg.Listeners[0]
+		var got []int32
+		for _, a := range l.NodeAddresses {
+			got = append(got, a.NodeID)
+		}
+		if l.Kind() == config.KindRange {
+			for i := range l.Nodes.Count() {
+				got = append(got, l.FirstNodeID+i)
+			}
+		}
+		if host, _, _ := listeners.Addresses(l).Advertised(nodes[0]); fmt.Sprint(got) != want || host != "gate" {
+			t.Errorf("%v: the ids %v are at %s, want %s at gate", nodes, got, host, want)
 		}
 	}
 }

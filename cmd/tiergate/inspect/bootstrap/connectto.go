@@ -47,17 +47,22 @@ func (c *Client) anyUnreachable() error {
 
 // connectToRemedy is for an advertised address that cannot be dialed.
 func (c *Client) connectToRemedy(address string) string {
-	if dialed := c.connectTo.Lookup(address); dialed != address {
-		return fmt.Sprintf("--connect-to leads to %s, so check that address and its port forward", dialed)
+	setting, entry := "--connect-to", fmt.Sprintf(" %s=HOST:PORT", address)
+	if c.fromFile {
+		setting = "upstream.connect_to"
+		entry = fmt.Sprintf(`: {%q: "HOST:PORT"}`, address)
 	}
-	return fmt.Sprintf("if this machine reaches the broker at another address, add --connect-to %s=HOST:PORT", address)
+	if dialed := c.connectTo.Lookup(address); dialed != address {
+		return fmt.Sprintf("%s leads to %s, so check that address and its port forward", setting, dialed)
+	}
+	return "if this machine reaches the broker at another address, add " + setting + entry
 }
 
 // forwardRemedy is for a bootstrap server whose certificate is for another host, as it is at the local end of a port
 // forward. The remedy is empty or begins with a semicolon.
 func (c *Client) forwardRemedy(err error) string {
 	wrong, ok := errors.AsType[x509.HostnameError](err)
-	if !ok {
+	if !ok || c.fromFile {
 		return ""
 	}
 	for _, server := range c.servers {

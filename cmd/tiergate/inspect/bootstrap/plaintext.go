@@ -30,10 +30,10 @@ import (
 const probeTime = 5 * time.Second
 
 // wrongProtocol explains a connection that a port without TLS has closed, because the login has TLS or
-// lacks SASL. It returns nil for other errors.
+// lacks SASL. It returns nil for other errors, and for a configuration, which the advice does not fit.
 func (c *Client) wrongProtocol(err error) error {
 	closed := tcp.ClosedByPeer(err) || errors.Is(err, tcp.ErrClosedAtOnce)
-	if !closed || c.login.TLS == nil && c.login.SASL != nil {
+	if c.fromFile || !closed || c.login.TLS == nil && c.login.SASL != nil {
 		return nil
 	}
 	server, mechanisms := c.probePlaintext()

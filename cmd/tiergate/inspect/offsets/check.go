@@ -41,12 +41,12 @@ func (c *Options) check(ctx context.Context, client *bootstrap.Client, out, stde
 	words := out
 	if c.JSON {
 		rd.watched = true
-		if err := rd.printJSON(out, c.tools()); err != nil {
+		if err := rd.printJSON(out, c.tools); err != nil {
 			return err
 		}
 		words = stderr
 	}
-	if _, err := io.WriteString(words, rd.report(output.SizeOf(words), c.tools(), withCommands)); err != nil {
+	if _, err := io.WriteString(words, rd.report(output.SizeOf(words), c.tools, withCommands)); err != nil {
 		return err
 	}
 	if code := rd.exitCode(); code != program.ExitOK {

@@ -10,11 +10,9 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"strings"
 	"time"
 
 	"tiergate/cmd/tiergate/inspect/bootstrap"
-	"tiergate/cmd/tiergate/shell"
 	"tiergate/internal/input/parse"
 	"tiergate/internal/output"
 	"tiergate/internal/program"
@@ -33,7 +31,9 @@ const (
 
 // Options are the flags of `tiergate offsets`.
 type Options struct {
-	BootstrapServers []string      `required:"" short:"b" aliases:"bootstrap-server" placeholder:"HOST:PORT" help:"Brokers, or tiergate's bootstrap address."`
+	bootstrap.ConfigFile `embed:""`
+
+	BootstrapServers []string      `short:"b" aliases:"bootstrap-server" placeholder:"HOST:PORT" help:"Brokers, or tiergate's bootstrap address."`
 	Topic            []string      `placeholder:"TOPIC" short:"t" help:"Topics to list, by name or with * and ?; may be repeated. Default: all except internal topics."`
 	JSON             bool          `name:"json" help:"Print one JSON object per line, one line per partition."`
 	Check            bool          `help:"Print only whether uploads are late, and say so with the exit code. This waits for the verdicts and their causes."`
@@ -48,6 +48,8 @@ type Options struct {
 
 	// denied are the topics without DESCRIBE_CONFIGS.
 	denied lookup.DeniedTopics
+	// tools are for the cluster that List has opened.
+	tools tools
 }
 
 // budget is the value of --fetch-budget.
@@ -81,16 +83,9 @@ func (c *Options) roundTime() time.Duration {
 	return c.timeout()
 }
 
-func (c *Options) tools() tools {
-	return tools{
-		Kafka:      shell.Kafka{Bootstrap: strings.Join(c.BootstrapServers, ","), CommandConfig: c.CommandConfig},
-		lacksLogin: c.CommandConfig == "" && c.Flags != login.Flags{},
-	}
-}
-
 // List requests the offsets and prints them. software is the version that is sent to brokers.
 func (c *Options) List(ctx context.Context, software string, out, stderr io.Writer) error {
-	client, err := bootstrap.Open(ctx, c.BootstrapServers, c.Flags,
+	client, err := c.Open(ctx, c.BootstrapServers, c.Flags,
 		bootstrap.Options{ClientID: "tiergate-offsets", Software: software, Timeout: c.roundTime(), Forwards: c.Forwards})
 	if err != nil {
 		return err
@@ -99,6 +94,7 @@ func (c *Options) List(ctx context.Context, software string, out, stderr io.Writ
 		fmt.Fprintln(stderr, "note:", program.Printable(client.Note))
 	}
 	defer client.Close()
+	c.tools = tools{Kafka: client.Tools(), lacksLogin: client.ToolsLackLogin()}
 	switch {
 	case c.Check:
 		return c.check(ctx, client, out, stderr)
@@ -119,7 +115,7 @@ func (c *Options) once(ctx context.Context, client *bootstrap.Client, size outpu
 		return err
 	}
 	if c.JSON {
-		err = table.printJSON(out, c.tools())
+		err = table.printJSON(out, c.tools)
 	} else {
 		_, err = io.WriteString(out, table.text(table.rows, size))
 	}
@@ -132,7 +128,7 @@ func (c *Options) once(ctx context.Context, client *bootstrap.Client, size outpu
 	fmt.Fprint(stderr, table.notes())
 	if !c.JSON && size != (output.Size{}) {
 		rd := c.newJudge(client).addVerdicts(ctx, table, glanceTime)
-		text := "\n" + rd.report(size, c.tools(), withCommands)
+		text := "\n" + rd.report(size, c.tools, withCommands)
 		if rd.waitsFor() != "" {
 			text += "\n" + size.Wrap("To wait for a verdict on every partition, add --check.")
 		}

@@ -29,7 +29,7 @@ const (
 // tools writes the commands of the remedies. tiergate runs none of them.
 type tools struct {
 	shell.Kafka
-	// lacksLogin is true if tiergate has logged in with flags that Kafka's tools do not have.
+	// lacksLogin is true if tiergate has logged in with flags or keys that Kafka's tools do not have.
 	lacksLogin bool
 }
 
@@ -48,7 +48,7 @@ func (t tools) remedy(rows []*partitionRow) (steps []shell.Step) {
 	}
 	if t.lacksLogin && slices.ContainsFunc(steps, func(s shell.Step) bool { return s.Command != "" }) {
 		steps = append(steps, shell.Step{Do: shell.Fix, Text: "Kafka's tools need a properties file for TLS and SASL. " +
-			"If you give one to tiergate with --command-config, these commands have it too."})
+			"If you give one to tiergate with --command-config or upstream.command_config, these commands have it too."})
 	}
 	return steps
 }

@@ -50,11 +50,11 @@ func (c *Options) watch(ctx context.Context, client *bootstrap.Client, w, stderr
 			_, err = fmt.Fprintln(stderr, err)
 		case c.JSON:
 			fmt.Fprint(w, strings.TrimSuffix(size.Clear(), "\n"))
-			err = table.printJSON(w, c.tools())
+			err = table.printJSON(w, c.tools)
 		case err != nil:
 			_, err = fmt.Fprint(w, size.Clear()+size.Wrap(head+err.Error()))
 		default:
-			_, err = fmt.Fprint(w, size.Clear()+rd.screen(size.Wrap(head), size, c.tools()))
+			_, err = fmt.Fprint(w, size.Clear()+rd.screen(size.Wrap(head), size, c.tools))
 		}
 		return err
 	})

@@ -4,6 +4,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -17,19 +18,49 @@ import (
 	"tiergate/cmd/tiergate/server/gateway"
 	"tiergate/cmd/tiergate/server/handover"
 	"tiergate/cmd/tiergate/server/host"
+	"tiergate/config"
+	"tiergate/internal/program"
 )
 
-// Client reaches a tiergate of this machine through its admin port.
-type Client struct {
-	Admin string `default:"127.0.0.1:9644" placeholder:"HOST:PORT" help:"The admin.address of the running tiergate. Default: ${default}."`
+// Target is the part of a command line that names a running tiergate.
+type Target struct {
+	File   string `arg:"" optional:"" help:"Configuration of the running tiergate, from which admin.address is taken."`
+	Config string `short:"c" placeholder:"FILE" help:"The configuration file, as an alternative to the argument."`
+	Admin  string `placeholder:"HOST:PORT" help:"The admin.address of the running tiergate, in place of that of the file. Default: 127.0.0.1:9644."`
+}
+
+// Validate is called by kong.
+func (t Target) Validate() error {
+	if t.Config != "" && t.File != "" {
+		return fmt.Errorf("two configurations, %q and %q: want one", t.Config, t.File)
+	}
+	return nil
+}
+
+// Change sends a signal to the process, waits for the result, and returns the id of the process
+// that serves then.
+func (t Target) Change(ctx context.Context, s syscall.Signal) (pid int, err error) {
+	file := cmp.Or(t.Config, t.File)
+	if file == "" || t.Admin != "" {
+		return client{cmp.Or(t.Admin, config.Defaults().Admin.Address.String()), "--admin"}.change(ctx, s)
+	}
+	address, err := program.Read(ctx, func() (config.HostPort, error) { return config.LoadAdminAddress(file) })
+	if err != nil {
+		return 0, err
+	}
+	return client{address.String(), "admin.address of " + file + "; if you have changed it, give the old one to --admin"}.change(ctx, s)
+}
+
+// client reaches a tiergate of this machine through its admin port.
+type client struct {
+	// setting is where the address comes from, for errors.
+	address, setting string
 }
 
 // changeTime bounds the wait for a result. It is above what a reload or an upgrade may take.
 const changeTime = handover.Timeout + 30*time.Second
 
-// Change sends a signal to the process, waits for the result, and returns the id of the process
-// that serves then.
-func (c Client) Change(ctx context.Context, s syscall.Signal) (pid int, err error) {
+func (c client) change(ctx context.Context, s syscall.Signal) (pid int, err error) {
 	if host.ProcessStart(os.Getpid()) == "" {
 		return 0, errors.New(
 			"this system has no /proc, so the process cannot be identified: use kill -HUP PID to reload, kill -USR2 PID to upgrade")
@@ -38,7 +69,7 @@ func (c Client) Change(ctx context.Context, s syscall.Signal) (pid int, err erro
 	defer cancel()
 	before, err := c.status(ctx)
 	if err != nil {
-		return 0, fmt.Errorf("no tiergate responds at %s (--admin): %w", c.Admin, err)
+		return 0, fmt.Errorf("no tiergate responds at %s (%s): %w", c.address, c.setting, err)
 	}
 	if err = c.signal(before, s); err != nil {
 		return 0, err
@@ -57,9 +88,9 @@ func (c Client) Change(ctx context.Context, s syscall.Signal) (pid int, err erro
 		switch {
 		case err != nil && s == gateway.SignalUpgrade && ended:
 			return 0, fmt.Errorf(
-				"process %d has ended, and nothing responds at %s (--admin): "+
+				"process %d has ended, and nothing responds at %s (%s): "+
 					"if admin.address has changed, see /readyz at the new address; otherwise see the log",
-				before.PID, c.Admin)
+				before.PID, c.address, c.setting)
 		case err != nil: // tried again: the port is being handed over
 		case now.PID != before.PID && s == gateway.SignalReload:
 			// An upgrade was in progress. The new process may have read the previous file.
@@ -77,11 +108,11 @@ func (c Client) Change(ctx context.Context, s syscall.Signal) (pid int, err erro
 }
 
 // signal sends a signal to the process that has this status.
-func (c Client) signal(to gateway.Process, s syscall.Signal) error {
+func (c client) signal(to gateway.Process, s syscall.Signal) error {
 	if !to.Here() {
 		return fmt.Errorf(
-			"%s (--admin) is not the admin port of a tiergate on this machine or in this container: run this command where tiergate runs",
-			c.Admin)
+			"%s (%s) is not the admin port of a tiergate on this machine or in this container: run this command where tiergate runs",
+			c.address, c.setting)
 	}
 	if err := syscall.Kill(to.PID, s); err != nil {
 		return fmt.Errorf("process %d: %w", to.PID, err)
@@ -90,17 +121,17 @@ func (c Client) signal(to gateway.Process, s syscall.Signal) error {
 }
 
 // status requests GET /process, with HTTPS if the server wants that.
-func (c Client) status(ctx context.Context) (status gateway.Process, err error) {
-	client := http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{
+func (c client) status(ctx context.Context) (status gateway.Process, err error) {
+	web := http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{
 		DisableKeepAlives: true,                                  // the next connection may be the new process's
 		TLSClientConfig:   &tls.Config{InsecureSkipVerify: true}, //nolint:gosec // no secret is sent, and the process is identified by its id and start
 	}}
 	for scheme := "http"; ; scheme = "https" {
-		req, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+"://"+c.Admin+"/process", nil)
+		req, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+"://"+c.address+"/process", nil)
 		if err != nil {
 			return status, err
 		}
-		resp, err := client.Do(req)
+		resp, err := web.Do(req)
 		if err != nil {
 			return status, err
 		}

@@ -66,11 +66,10 @@ func (c *Current) newClient(in *Set, of config.NamedCluster) (_ *Client, err err
 	}
 	opts := upstreamOptions(in.Config, of, c.opts.Software, log, metrics)
 	opts.Security = security(in.Config, of)
-	opts.Names = c.opts.Names
-	if file := of.Upstream.CommandConfig; file != "" {
-		opts.Names = login.Flags{CommandConfig: string(file)}.Names()
+	if c.opts.Names != (login.Names{}) {
+		opts.Names = c.opts.Names
+		opts.Explain = ExplainTLSAs(c.opts.Names)
 	}
-	opts.Explain = ExplainTLSAs(opts.Names)
 	opts.TLS = in.loginTLS
 	opts.SASL = cmp.Or(opts.SASL, c.opts.Login.SASL)
 	if of.Upstream.TLS != nil {

@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"github.com/pires/go-proxyproto"
+	"github.com/prometheus/client_golang/prometheus"
 
+	"tiergate/cmd/tiergate/server/certs"
 	"tiergate/config"
 	"tiergate/internal/input/tlsgroup"
 	"tiergate/proxy"
@@ -21,6 +23,7 @@ import (
 // security returns how the service client connects to brokers.
 func security(c *config.Config, of config.NamedCluster) upstream.Security {
 	s := upstream.Security{
+		Names:            upstream.NamesInConfig(),
 		Explain:          ExplainTLS,
 		HandshakeTimeout: time.Duration(c.Limits.HandshakeTimeout),
 		Preamble:         localHeader(of.Upstream.SendProxyProtocol),
@@ -28,7 +31,24 @@ func security(c *config.Config, of config.NamedCluster) upstream.Security {
 	if sasl := of.Upstream.SASL; sasl != nil {
 		s.SASL = authentication(sasl)
 	}
+	if file := of.Upstream.CommandConfig; file != "" {
+		s.Names = login.Flags{CommandConfig: string(file)}.Names()
+		s.Explain = ExplainTLSAs(s.Names)
+	}
 	return s
+}
+
+// SecurityOf returns how a command connects to the brokers of a cluster. It reads the certificates only once.
+func SecurityOf(of config.NamedCluster) (upstream.Security, error) {
+	cfg := config.Defaults()
+	cfg.Upstream = of.Upstream
+	store, err := certs.New(&cfg, slog.New(slog.DiscardHandler), prometheus.NewRegistry())
+	if err != nil {
+		return upstream.Security{}, err
+	}
+	s := security(&cfg, of)
+	s.TLS = store.Broker("")
+	return s, nil
 }
 
 // ExplainTLS adds the remedy to an error of a TLS handshake with a broker.
