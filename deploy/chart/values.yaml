@@ -2,6 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # docs/deployment.md and docs/kubernetes.md show how to use this chart; examples/ has a file for each shape.
+# The chart refuses what cannot work in a pod, such as a loopback address in admin.address, or a listener that is
+# less protected than the brokers. It warns of a listener on loopback, which the Service cannot reach.
 
 # Required: the image that was built from deploy/Containerfile, where the cluster can pull it.
 image: ""
@@ -33,11 +35,15 @@ prepare:
 # Required, unless the release is only for prepare: tiergate.yaml, with the keys of docs/configuration.md.
 # The chart reads from it the ports of the Service and of the probes, and the time that a pod has to stop.
 # In its values, ${POD_IP} is the address of the pod.
+# An advertised host must lead to the Service for all clients. Inside Kubernetes, it is RELEASE.NAMESPACE.svc.cluster.local.
+# A change starts new pods, one at a time. A pod that stops drains its connections, and its clients connect to other pods.
 config:
   admin:
     address: "0.0.0.0:9644" # for probes and Prometheus; /status needs password_file, or kubectl port-forward
+    # With tls.client_ca_file, set tls.client_auth: request, because Kubernetes' probes have no client certificate.
 
 # Names of Secrets. Their files are mounted at /secrets/NAME/, where config can refer to them.
+# Renewed certificates are loaded within seconds after Kubernetes has updated the files.
 secrets: []
 
 # As in a container and a pod. For a sidecar, the names of volumes start with "tiergate-".
@@ -61,12 +67,13 @@ sidecarMethod: apply
 # 1 CPU carries about 1 GB/s, or 0.3 with TLS. Memory: limits.max_buffered_bytes (512 MiB)
 # and 128 MiB, 10 KiB for each connection, up to 100 KiB with TLS, and the kernel's buffers. See
 # docs/scale.md. There is no CPU limit, since throttling would delay all clients at once.
-# Under load, tiergate uses as many of the node's CPUs as it needs; config.runtime.event_loops bounds them.
+# Under load, tiergate uses as many of the node's CPUs as it needs; config.runtime.event_loops or a CPU limit bounds them.
+# Without either, and with config.runtime.scheduler_tuning off, it uses as many as requests.cpu, rounded up.
 resources:
   requests: {cpu: "1", memory: 1Gi}
   limits: {memory: 1Gi}
 
-# Prometheus Operator.
+# Services for the admin ports, and a ServiceMonitor for the Prometheus Operator.
 serviceMonitor:
   enabled: false
   labels: {}
@@ -92,9 +99,10 @@ dashboard:
 # All values below are for a gateway only.
 
 # Which pods run config.monitor.
-# separate: one pod of its own, with the label tiergate: RELEASE-monitor.
+# separate: one pod of its own, with the label tiergate: RELEASE-monitor, which network policies must allow.
 # gateway: every pod of the gateway. Each sends the same requests, and exports the same series.
-# auto: separate if maxReplicas is above 1, but `helm upgrade` leaves a monitor in the gateway's pods if it finds it there.
+# auto: separate, unless maxReplicas is 1, or pod replaces the container or the volume tiergate, or `helm upgrade` finds
+# the monitor in several pods of the gateway. With `helm template`, which cannot see the cluster, choose one of the others.
 monitorPlacement: auto
 
 # Of the separate pod.
@@ -113,8 +121,8 @@ autoscaling:
 service:
   annotations: {}
   labels: {}
-  # Port of the Service: its node port, e.g. {9092: 30092}. With the type NodePort, a port that is
-  # advertised as 30000 to 32767 gets that node port by default.
+  # Port of the Service: its node port, e.g. {9092: 30092}. Clients connect to the advertised ports,
+  # so with the type NodePort, advertise ports from 30000 to 32767. Each then gets that node port by default.
   nodePorts: {}
   type: ClusterIP
 
@@ -131,7 +139,8 @@ tolerations: []
 affinity: {}
 priorityClassName: ""
 # More keys of the pod's spec. They replace the chart's. containers and volumes are added to the chart's,
-# and replace only those of the same name, such as tiergate.
+# and replace only those of the same name, such as tiergate, entirely. If one of these containers requests no CPU,
+# the autoscaler counts only the CPU time of tiergate's container.
 pod: {}
 
 networkPolicy:

@@ -1,5 +1,10 @@
 # A gateway for the Strimzi cluster "my-cluster", whose listener at 9093 has TLS and scram-sha-512.
-# docs/deployment.md has the steps.
+# Install it in the namespace of the Kafka resource, as docs/deployment.md shows. It needs three Secrets:
+# - my-cluster-cluster-ca-cert, which Strimzi makes.
+# - tiergate, which Strimzi makes for a KafkaUser of that name with the authentication type scram-sha-512.
+#   Give that user Describe and DescribeConfigs on the topics and the cluster, and Read on the topics for the monitor.
+# - kafka-tls, with your certificate for advertised_host.
+# If the brokers' listener has networkPolicyPeers, add the pods with the labels tiergate: RELEASE and tiergate: RELEASE-monitor.
 image: registry.example.com/tiergate:2.0.0
 config:
   upstream:

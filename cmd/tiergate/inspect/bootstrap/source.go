@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"slices"
 	"strings"
@@ -93,7 +94,10 @@ func (s Source) Load(ctx context.Context, software string, notes io.Writer) (l L
 	}
 	l.Again = func() (*config.Config, error) { return config.Load(s.File) }
 	l.Config, err = program.Read(ctx, l.Again)
-	return l, withBrokersHint(err, s.File)
+	if errors.Is(err, fs.ErrNotExist) && IsBrokers(s.File) {
+		err = fmt.Errorf("%w\n%s", err, BrokersHint(s.File))
+	}
+	return l, err
 }
 
 // IsBrokers reports whether an argument looks like the value of -b.
