@@ -33,6 +33,14 @@ upstream:
   # With TLS, the certificate must still be valid for the advertised host.
   #connect_to: {"kafka-2.internal:9092": "127.0.0.1:19092"}  # example
 
+  # The properties file of a Kafka client, from which tiergate takes TLS and SASL. It replaces sasl, and all
+  # of tls except share_identity, client_identity and server_name.
+  #
+  # Relative names in that file start in its directory, and KAFKA_OPTS has no effect. The brokers' names are
+  # verified by Java's rules. A new password and renewed certificates are used at once. Other changes need a
+  # reload.
+  #command_config: gate.properties  # example
+
   # Switches on TLS for all connections to brokers. An empty block is enough. false confirms that tiergate may
   # send its own password or token unencrypted.
   #

@@ -5,6 +5,7 @@ package main
 
 import (
 	"bytes"
+	"crypto/tls"
 	"fmt"
 	"net"
 	"os"
@@ -13,7 +14,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"tiergate/cmd/tiergate/server/listeners"
+	"tiergate/codec"
 	"tiergate/config"
 	"tiergate/internal/program"
 	"tiergate/loadtest/rig/authority"
@@ -64,8 +68,11 @@ func initFile(t *testing.T, args ...string) (cfg *config.Config, notes string) {
 func clusterForHost(t *testing.T) (broker string) {
 	t.Helper()
 	ca := newAuthority(t, "ca")
-	shown := issue(t, ca, loopback("kafka"))
-	cluster := startSecured(t, &shown)
+	cluster := &secured{dir: t.TempDir(), Cluster: startSim(t, sim.Options{
+		Brokers: 1, SystemRemoteStorage: codec.RemoteStorageEnabled,
+		TLS:    &tls.Config{Certificates: []tls.Certificate{issue(t, ca, loopback("kafka")).TLS()}, ClientAuth: tls.RequestClientCert},
+		Client: []kgo.Opt{kgo.DialTLSConfig(&tls.Config{RootCAs: ca.Pool()})},
+	})}
 	forHosts := func(hosts ...string) []byte {
 		return issue(t, ca, authority.Leaf{Name: "gate", Hosts: hosts}).Keystore()
 	}

@@ -106,7 +106,10 @@ func TestRouterThatReadsOneSegment(t *testing.T) {
 			saveAs(t, file, properties)
 			saveAs(t, file, properties+advice(t, `(ssl.curves.list=\S+) in `, check(program.ExitIncomplete, "--command-config", file)))
 			check(program.ExitOK, "--command-config", file)
-			wantCommand(t, program.ExitOK, `groups: ["X25519", "P-256", "P-384"]`, "init", "-b", broker, "--command-config", file)
+			t.Chdir(t.TempDir())
+			if cfg, _ := initFile(t, "-b", broker, "--command-config", file); cfg.Upstream.TLS.Groups != "X25519, P-256, P-384" {
+				t.Errorf("the file of init has the groups %q, want those of the properties", cfg.Upstream.TLS.Groups)
+			}
 		})
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
+	"os"
 	"slices"
 
 	"tiergate/cmd/tiergate/server/clusters"
@@ -30,6 +30,9 @@ type ConfigFile struct {
 func (f ConfigFile) Check(cluster Flags) error {
 	if f.Cluster != "" && cmp.Or(f.Config, f.File) == "" {
 		return errors.New("--cluster chooses a cluster of a configuration: name the file, or leave out --cluster")
+	}
+	if _, err := os.Stat(f.File); err != nil && IsBrokers(f.File) {
+		return fmt.Errorf("there is no configuration %q", f.File)
 	}
 	_, err := NewSource(f.Config, f.File, cluster, Ports{}, Features{})
 	return err
@@ -61,7 +64,7 @@ func (f ConfigFile) load() (config.NamedCluster, error) {
 	file := cmp.Or(f.Config, f.File)
 	all, err := config.LoadUpstreams(file)
 	if err != nil {
-		return config.NamedCluster{}, withBrokersHint(err, file)
+		return config.NamedCluster{}, err
 	}
 	if f.Cluster == "" && len(all) == 1 {
 		return all[0], nil
@@ -76,12 +79,4 @@ func (f ConfigFile) load() (config.NamedCluster, error) {
 		err = fmt.Errorf("%s has only one cluster, without a name: leave out --cluster", file)
 	}
 	return config.NamedCluster{}, &program.Exit{Code: program.ExitUsage, Err: err}
-}
-
-// withBrokersHint explains why a configuration cannot be read if its name looks like the value of -b.
-func withBrokersHint(err error, file string) error {
-	if errors.Is(err, fs.ErrNotExist) && IsBrokers(file) {
-		return fmt.Errorf("%w\n%s", err, BrokersHint(file))
-	}
-	return err
 }
