@@ -219,14 +219,11 @@ const (
 func testPrintedACLs(t *testing.T, version string) {
 	ctx, cancel := context.WithTimeout(realBrokers(t), 8*time.Minute)
 	defer cancel()
-	a := &aclStand{newSecured(t, ctx, version, withGSSAPI), stand.Base{T: t, Ctx: ctx}}
+	a := &aclStand{newSecured(t, ctx, version, withGSSAPI), stand.Base{T: t, Ctx: ctx, Timeout: time.Minute}}
 	a.InstallCommands(jars(t, ctx, version), t.TempDir())
 	a.addUser(aclAdmin)
 	must(t, security.AllowCluster(ctx, a.cluster, aclAdmin, kadm.OpAlter))
-	must(t, os.WriteFile(filepath.Join(a.Commands, "admin.properties"), fmt.Appendf(nil, `security.protocol=SASL_PLAINTEXT
-sasl.mechanism=SCRAM-SHA-512
-sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username=%q password=%q;
-`, aclAdmin, passwordOf(aclAdmin)), 0o600))
+	must(t, os.WriteFile(filepath.Join(a.Commands, "admin.properties"), []byte(propertiesOf(aclAdmin)), 0o600))
 	a.beginTransaction()
 
 	const metadata, cluster = "TOPIC " + codec.RemoteLogMetadata, "CLUSTER kafka-cluster"
@@ -258,6 +255,7 @@ sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule require
 		a.wantOnlyNeeded(file, on.user, "DESCRIBE "+cluster, "DESCRIBE_CONFIGS "+cluster, "DESCRIBE_CONFIGS TOPIC *", onMetadata)
 	})
 	stand.Subtest(a, "principals", (*aclStand).wantPrincipals)
+	stand.Subtest(a, "roles of the manual", (*aclStand).wantRoles)
 	stand.Subtest(a, "super user", func(a *aclStand) {
 		out := a.Tiergate("check", a.write(fmt.Sprintf("upstream: {bootstrap_servers: [%q]}\nmonitor: {}\n", a.cluster.BootstrapServers()[0])))
 		if out.ExitCode != 0 || strings.Contains(out.Stdout, "ACL") || strings.Contains(out.Stdout, "note:") {
@@ -370,12 +368,13 @@ func (a *aclStand) wantPending(g *guard) {
 func (a *aclStand) wantMonitored(on side) {
 	g := a.guard(a.test(), a.Ctx, on)
 	a.wantPending(g)
-	a.Await("a verdict on both tiered topics", func(ctx context.Context) error {
+	a.Await("a verdict on both tiered topics, and a page that asks for no ACL", func(ctx context.Context) error {
 		page, err := g.Get(ctx, "/status")
-		if headline, _, _ := strings.Cut(page, "</section>"); err == nil && !strings.Contains(headline, "The uploads of 2 partitions are on time.") {
-			return errors.New(headline[max(0, len(headline)-600):])
+		if err != nil || strings.Contains(page, "DESCRIBE") || strings.Contains(page, "ACLs may") {
+			return fmt.Errorf("%w\n%s", err, page)
 		}
-		return err
+		return failUnless(g.counter(a.test(), ctx, "tiergate_monitor_partition_states", `state="on_time"`) == 2 &&
+			g.counter(a.test(), ctx, "tiergate_monitor_replicas", `state="intact"`) == 2)
 	})
 	if log := g.LogTail(); strings.Contains(log, "grant") || strings.Contains(log, "DESCRIBE") {
 		a.T.Errorf("the log asks for an ACL:\n%s", log)
@@ -502,4 +501,28 @@ func (a *aclStand) wantPrincipals() {
 			a.T.Errorf("%s: got %+v, want User:%s", c.keys, got, c.want)
 		}
 	}
+}
+
+// wantRoles runs the commands of docs/security.md, and then the commands that the roles are for.
+func (a *aclStand) wantRoles() {
+	stand.Tier(a.T, stand.Release)
+	page, err := os.ReadFile("../../docs/security.md")
+	a.Must(err)
+	address := a.cluster.Node(nodeID).ListenerAddress(saslListener)
+	script := regexp.MustCompile("(?s)```sh\n(grant.*?)```").FindSubmatch(page)[1]
+	a.WantExit(0, "set -e\n"+strings.ReplaceAll(string(script), "kafka-0:9094", address))
+
+	for _, c := range []struct{ user, command string }{{"viewer", "offsets"}, {"operator", "offsets --check"}, {"operator", "replicas --read"}} {
+		out := a.WantExit(0, fmt.Sprintf("tiergate %s -b %s --command-config %s", c.command, address, a.write(propertiesOf(a.addUser(c.user)))))
+		if c.user == "operator" && (strings.Contains(out, "DESCRIBE") || strings.Contains(out, "READ on")) {
+			a.T.Errorf("%s asks for an ACL", c.command)
+		}
+	}
+}
+
+func propertiesOf(user string) string {
+	return fmt.Sprintf(`security.protocol=SASL_PLAINTEXT
+sasl.mechanism=SCRAM-SHA-512
+sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username=%q password=%q;
+`, user, passwordOf(user))
 }
