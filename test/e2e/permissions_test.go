@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -205,6 +206,47 @@ func TestPrintedACLs(t *testing.T) {
 	})
 }
 
+// TestPrintedACLsOnAnOpenCluster has allow.everyone.if.no.acl.found, where an ACL for all topics would lock the other users out.
+// The broker also has delegation tokens, and the request for the principal must not create one.
+func TestPrintedACLsOnAnOpenCluster(t *testing.T) {
+	stand.Tier(t, stand.Release)
+	t.Parallel()
+	for _, version := range []string{kafka.Kafka38, kafka.Kafka41} {
+		t.Run(version, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(realBrokers(t), 4*time.Minute)
+			defer cancel()
+			properties := security.AuthorizerProperties()
+			maps.Copy(properties, security.SASLProperties(saslListener, nil, 0))
+			properties["allow.everyone.if.no.acl.found"] = "true"
+			properties["delegation.token.secret.key"] = "secret"
+			a := newACLStand(t, ctx, version, &secured{dir: t.TempDir(), cluster: stand.Brokers(t, kafka.Options{
+				Version: version, Logger: progress(), Properties: properties,
+				Nodes: []kafka.NodeOptions{{NodeID: nodeID, Listeners: []kafka.Listener{{Name: saslListener, Protocol: "SASL_PLAINTEXT"}}}},
+			})})
+			_, err := a.cluster.Admin().CreateTopic(ctx, 1, 1, nil, "guarded")
+			a.Must(err)
+			a.Must(security.Allow(ctx, a.cluster, alice, "guarded", kadm.OpRead))
+			user := a.addUser(serviceUser) // The broker applies metadata in order, so it now has the ACL too.
+
+			file := a.fileOf(side{listener: saslListener, mode: "auto", user: user})
+			acls := a.check(file).Clusters[0].ACLs
+			if len(acls.Commands) != 1 || !strings.HasSuffix(acls.Commands[0], "User:tiergate --operation DescribeConfigs --topic guarded") || len(acls.Cautions) > 0 {
+				t.Fatalf("got %+v, want one ACL for the one topic, and the broker's own principal", acls)
+			}
+			a.WantExit(0, acls.Commands[0])
+			a.Await("no missing ACL", func(context.Context) error { return failUnless(len(a.check(file).missing()) == 0) })
+
+			admin := kadm.NewClient(a.clientOf(user))
+			own, err := admin.CreateDelegationToken(ctx, kadm.CreateDelegationToken{})
+			a.Must(err)
+			a.Await("only the test's own token", func(ctx context.Context) error {
+				tokens, err := admin.DescribeDelegationTokens(ctx)
+				return failUnless(err == nil && len(tokens) == 1 && tokens[0].TokenID == own.TokenID)
+			})
+		})
+	}
+}
+
 // aclStand is a secured broker and an administrator's shell.
 type aclStand struct {
 	*secured
@@ -216,14 +258,18 @@ const (
 	openTransaction = "open-transaction"
 )
 
+func newACLStand(t *testing.T, ctx context.Context, version string, s *secured) *aclStand {
+	a := &aclStand{s, stand.Base{T: t, Ctx: ctx, Timeout: time.Minute}}
+	a.InstallCommands(jars(t, ctx, version), t.TempDir())
+	a.Must(os.WriteFile(filepath.Join(a.Commands, "admin.properties"), []byte(propertiesOf(a.addUser(aclAdmin))), 0o600))
+	return a
+}
+
 func testPrintedACLs(t *testing.T, version string) {
 	ctx, cancel := context.WithTimeout(realBrokers(t), 8*time.Minute)
 	defer cancel()
-	a := &aclStand{newSecured(t, ctx, version, withGSSAPI), stand.Base{T: t, Ctx: ctx, Timeout: time.Minute}}
-	a.InstallCommands(jars(t, ctx, version), t.TempDir())
-	a.addUser(aclAdmin)
-	must(t, security.AllowCluster(ctx, a.cluster, aclAdmin, kadm.OpAlter))
-	must(t, os.WriteFile(filepath.Join(a.Commands, "admin.properties"), []byte(propertiesOf(aclAdmin)), 0o600))
+	a := newACLStand(t, ctx, version, newSecured(t, ctx, version, withGSSAPI))
+	a.Must(security.AllowCluster(ctx, a.cluster, aclAdmin, kadm.OpAlter))
 	a.beginTransaction()
 
 	const metadata, cluster = "TOPIC " + codec.RemoteLogMetadata, "CLUSTER kafka-cluster"
@@ -255,7 +301,9 @@ func testPrintedACLs(t *testing.T, version string) {
 		a.wantOnlyNeeded(file, on.user, "DESCRIBE "+cluster, "DESCRIBE_CONFIGS "+cluster, "DESCRIBE_CONFIGS TOPIC *", onMetadata)
 	})
 	stand.Subtest(a, "principals", (*aclStand).wantPrincipals)
-	stand.Subtest(a, "roles of the manual", (*aclStand).wantRoles)
+	if version != kafka.Kafka38 { // There, offsets needs a gateway.
+		stand.Subtest(a, "roles of the manual", (*aclStand).wantRoles)
+	}
 	stand.Subtest(a, "super user", func(a *aclStand) {
 		out := a.Tiergate("check", a.write(fmt.Sprintf("upstream: {bootstrap_servers: [%q]}\nmonitor: {}\n", a.cluster.BootstrapServers()[0])))
 		if out.ExitCode != 0 || strings.Contains(out.Stdout, "ACL") || strings.Contains(out.Stdout, "note:") {
@@ -309,9 +357,9 @@ type checked struct {
 	Problems, Notes []string
 	Clusters        []struct {
 		ACLs struct {
-			Principal string
-			Commands  []string
-			Missing   []struct {
+			Principal          string
+			Commands, Cautions []string
+			Missing            []struct {
 				Operation string
 				Type      string `json:"resource_type"`
 				Name      string `json:"resource_name"`
@@ -373,8 +421,9 @@ func (a *aclStand) wantMonitored(on side) {
 		if err != nil || strings.Contains(page, "DESCRIBE") || strings.Contains(page, "ACLs may") {
 			return fmt.Errorf("%w\n%s", err, page)
 		}
-		return failUnless(g.counter(a.test(), ctx, "tiergate_monitor_partition_states", `state="on_time"`) == 2 &&
-			g.counter(a.test(), ctx, "tiergate_monitor_replicas", `state="intact"`) == 2)
+		onTime, _ := g.Metric(ctx, "tiergate_monitor_partition_states", `state="on_time"`) // The first round creates the series.
+		intact, _ := g.Metric(ctx, "tiergate_monitor_replicas", `state="intact"`)
+		return failUnless(onTime == 2 && intact == 2)
 	})
 	if log := g.LogTail(); strings.Contains(log, "grant") || strings.Contains(log, "DESCRIBE") {
 		a.T.Errorf("the log asks for an ACL:\n%s", log)

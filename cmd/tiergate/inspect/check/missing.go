@@ -30,12 +30,20 @@ type grant struct {
 	features []feature
 }
 
+// denial is what DENY ACLs do to a feature. It is reported once, although one ACL can deny several operations.
+type denial struct {
+	feature feature
+	weight  severity
+	acls    string
+}
+
 // judge finds the remedy for each need that is not met.
 //
 // It grants a whole resource only if its sample is denied. That matters with allow.everyone.if.no.acl.found=true, where
 // the first ACL for a resource locks all other users out: a resource that is denied has an ACL already.
 func (a *authorization) judge(needs []need, known catalog) missingACLs {
 	m := missingACLs{principal: a.principal, unlisted: a.aclsErr != nil}
+	reported := map[denial]bool{}
 	for _, n := range needs {
 		var curable, overridden []resource
 		var denying []string
@@ -59,10 +67,14 @@ func (a *authorization) judge(needs []need, known catalog) missingACLs {
 			m.report(a.hurts(n, curable, known), fmt.Sprintf("%v lacks %s, so %s", a.principal, n.describe(curable), n.without))
 		}
 
-		if len(denying) > 0 {
-			denying = slices.Compact(slices.Sorted(slices.Values(denying)))
-			m.report(a.hurts(n, overridden, known), fmt.Sprintf("%v is denied %s, so %s; no ALLOW ACL overrides %s: %s",
-				a.principal, n.describe(overridden), n.without, andMore(denying), n.remedyForDeny()))
+		if len(denying) == 0 {
+			continue
+		}
+		d := denial{n.feature, a.hurts(n, overridden, known), andMore(slices.Compact(slices.Sorted(slices.Values(denying))))}
+		if !reported[d] {
+			reported[d] = true
+			m.report(d.weight, fmt.Sprintf("%v is denied %s, so %s; no ALLOW ACL overrides %s: %s",
+				a.principal, n.describe(overridden), n.without, d.acls, n.remedyForDeny()))
 		}
 	}
 	return m

@@ -106,6 +106,12 @@ func TestACLThatDenies(t *testing.T) {
 	wantCommands(t, b)
 	wantLine(t, "not listed", b.missing.problems, "no ALLOW ACL overrides a DENY ACL")
 
+	deny.operation = kmsg.ACLOperationAll
+	b = judged(t, "monitor: {}", 10, authorization{acls: []acl{deny}}, known, func(p permission) bool { return p.resource != topic("pay") })
+	if len(b.missing.problems) != 1 {
+		t.Errorf("got %q, want one problem for one ACL", b.missing.problems)
+	}
+
 	b = judged(t, "monitor: {exclude_topics: [pay]}", 10, authorization{acls: []acl{deny}}, known, allButPay)
 	wantLine(t, "excluded", b.missing.problems, "")
 
