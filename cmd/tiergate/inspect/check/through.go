@@ -87,7 +87,7 @@ type verification struct {
 }
 
 // Verify connects to a gateway as a client, and compares its responses with those of the brokers. It returns an error
-// only if the flags or the files are unusable.
+// only if the flags or the files are unusable, or if ctx is canceled.
 func (t Through) Verify(ctx context.Context, o ThroughOptions) (GatewayReport, error) {
 	t.Timeout = cmp.Or(t.Timeout, defaultThroughTimeout)
 	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
@@ -117,6 +117,9 @@ func (t Through) Verify(ctx context.Context, o ThroughOptions) (GatewayReport, e
 	defer v.showProgress(ctx)()
 	if nodes, ok := v.checkNodes(ctx); ok {
 		v.compare(ctx, nodes)
+	}
+	if errors.Is(ctx.Err(), context.Canceled) { // The problems would blame the gateway for Ctrl-C.
+		return v.report, ctx.Err()
 	}
 	v.client.describe(&v.report)
 	return v.report, nil
