@@ -391,7 +391,7 @@ func TestCheckRecognizesGateway(t *testing.T) {
 		}
 		if version != sim.Kafka42 { // The simulation has no advertised.listeners.
 			g := startVerified(t, t.TempDir(), cluster, "", rangeOfThree, "")
-			wantThrough(t, []string{"-b", g.at(0)}, program.ExitOK, g.at(0)+" is a gateway, not a broker", "--through "+g.at(0)+"\n")
+			wantThrough(t, []string{"-b", g.at(0)}, program.ExitOK, g.at(0)+" is a gateway, not a broker", "--through "+g.at(0)+"\n", "\nThis is a gateway, and its offsets were not checked.\n")
 		}
 	}
 }

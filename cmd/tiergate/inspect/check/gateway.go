@@ -6,6 +6,7 @@ package check
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -44,15 +45,15 @@ func (b Cluster) probeGateway(ctx context.Context, of *clusters.Cluster, softwar
 			return "it offers -6, but its other APIs are those of a Kafka before 4.2"
 		}
 	}
-	if !node.RemoteStorage.Known() { // The brokers have denied or failed such a request already.
-		return ""
-	}
-	own, err := advertisedListeners(ctx, to, node.NodeID)
+	own, err := advertisedListeners(ctx, to, node)
 	if advertised := (codec.Node{Host: node.Host, Port: node.Port}); err == nil && !own.mayHave(advertised) {
 		return fmt.Sprintf("it advertises %s for node %d, whose own advertised.listeners are %s", node.Address(), node.NodeID, strings.Join(own, ","))
 	}
 	return ""
 }
+
+// isGateway reports whether -b names a gateway.
+func (f Report) isGateway() bool { return len(f.Clusters) > 0 && f.Clusters[0].gateway != "" }
 
 // gatewayNotes say that -b names a gateway.
 func (b Cluster) gatewayNotes() []string {
@@ -60,7 +61,7 @@ func (b Cluster) gatewayNotes() []string {
 		return nil
 	}
 	address := b.Upstream.BootstrapServers[0].String()
-	return []string{fmt.Sprintf("%s is a gateway, not a broker: %s. Its offsets were not checked. To verify them, run: "+
+	return []string{fmt.Sprintf("%s is a gateway, not a broker: %s. To verify its offsets, run: "+
 		"tiergate check -b BROKER:PORT --through %s", address, b.gateway, shell.Line(address))}
 }
 
@@ -85,11 +86,14 @@ func apiVersions(ctx context.Context, to kmsg.Requestor, software string) (map[i
 type ownListeners []string
 
 // advertisedListeners returns what a broker advertises according to its own configuration. It needs DESCRIBE_CONFIGS on the cluster.
-func advertisedListeners(ctx context.Context, to kmsg.Requestor, nodeID int32) (ownListeners, error) {
+func advertisedListeners(ctx context.Context, to kmsg.Requestor, broker upstream.Capability) (ownListeners, error) {
 	const advertised, bound = "advertised.listeners", "listeners"
+	if errors.Is(broker.RemoteStorageErr, kerr.ClusterAuthorizationFailed) { // Another request would only log another denial.
+		return nil, broker.RemoteStorageErr
+	}
 	ctx, cancel := context.WithTimeout(ctx, addressTime)
 	defer cancel()
-	resp, err := lookup.ConfigsRequest(kmsg.ConfigResourceTypeBroker, []string{strconv.Itoa(int(nodeID))}, advertised, bound).RequestWith(ctx, to)
+	resp, err := lookup.ConfigsRequest(kmsg.ConfigResourceTypeBroker, []string{nodeID(broker)}, advertised, bound).RequestWith(ctx, to)
 	if err != nil {
 		return nil, err
 	}

@@ -165,6 +165,9 @@ func (f Report) verdict() string {
 	if text != "" {
 		text = "\n" + text
 	}
+	if f.isGateway() && len(problems) == 0 {
+		return text + "\nThis is a gateway, and its offsets were not checked.\n"
+	}
 	return text + "\n" + conclusion(problems, f.risks(), notes) + "\n"
 }
 
@@ -177,7 +180,7 @@ func (f Report) next(size output.Size) string {
 	switch {
 	case len(steps) > 0:
 		return "\n" + shell.Printer{Size: size}.Text(append(steps, shell.Step{Do: shell.Again, Text: "Run this check again."}))
-	case f.bare && len(f.Problems()) == 0:
+	case f.bare && len(f.Problems()) == 0 && !f.isGateway():
 		return size.Wrap("Next: \"tiergate serve\" or \"tiergate init\", with the same flags.\n")
 	}
 	return ""

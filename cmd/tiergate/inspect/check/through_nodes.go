@@ -108,7 +108,7 @@ func (v *verification) addressFault(ctx context.Context, n *gatewayNode) string 
 	if n.advertised == nil || listeners.IsRefusingPort(n.advertised.Port) {
 		return v.noPort(n)
 	}
-	own, ownErr := advertisedListeners(ctx, v.broker(n.broker.NodeID), n.broker.NodeID)
+	own, ownErr := advertisedListeners(ctx, v.broker(n.broker.NodeID), n.broker)
 	switch {
 	case v.listener != nil && v.listener.IsDirect():
 		if v.bypassesDirect(*n.advertised) {
@@ -131,7 +131,7 @@ func (v *verification) addressFault(ctx context.Context, n *gatewayNode) string 
 	}
 	// A broker refuses to describe any node but itself. Without the ACL, a wrong node shows in the errors for its partitions.
 	if ownErr == nil && v.ClientConfig == "" {
-		if _, err := advertisedListeners(ctx, n.to, n.broker.NodeID); errors.Is(err, kerr.InvalidRequest) {
+		if _, err := advertisedListeners(ctx, n.to, n.broker); errors.Is(err, kerr.InvalidRequest) {
 			return "the address leads to another node; " + wrongNodeRemedy
 		}
 	}

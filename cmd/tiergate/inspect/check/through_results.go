@@ -120,7 +120,7 @@ func (v *verification) clientPrincipal() string {
 
 // partitionFault returns the kind of a partition's fault, with its remedy. leader may be nil.
 func (v *verification) partitionFault(p oracle.Result, leader *gatewayNode) string {
-	const printsACLs = `; "tiergate check" with the configuration, and without --through, has the details`
+	const printsACLs = `; "tiergate check" with the configuration, and without --through, prints the missing ACLs`
 	own := v.cluster.Brokers.Principal()
 	denied, atGateway := errors.Is(p.Err, kerr.TopicAuthorizationFailed), errors.Is(p.Err, oracle.ErrGateway)
 	switch {
