@@ -84,7 +84,7 @@ func (o *oracle) kerberosCommands(t *testing.T, kdc *security.MIT) {
 	}
 	for _, login := range [][]string{java, flags("tool", kdc.Keytab())} {
 		// Notes on standard error are no part of the file.
-		o.run(t, "sh", slices.Concat([]string{"-c", `"$0" "$@" >init.yaml`, stand.Binary(), "init", "-b", o.address(bySASL)}, login)...)
+		o.run(t, "sh", slices.Concat([]string{"-c", `"$0" "$@" >init.yaml`, stand.Binary(), "init", "--no-monitor", "-b", o.address(bySASL)}, login)...)
 		await(t, "check with the file of init", func(context.Context) error { // its right may not have arrived
 			out, err := o.try(t, stand.Binary(), "check", "init.yaml")
 			if err != nil {
