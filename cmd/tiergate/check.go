@@ -49,6 +49,7 @@ func (c *CheckCmd) Help() string {
 	return `Checks the file, then connects to every broker of the cluster. Prints the address that is advertised for each broker, and how ` +
 		`EARLIEST_PENDING_UPLOAD (-6) is served there: by the broker, by tiergate, or not at all, and why. ` +
 		`It also says whether replication passes through tiergate, and whether replicas can skip uploaded records. ` +
+		`If tiergate's user lacks ACLs for the features of the file, it prints the kafka-acls.sh commands that grant them. ` +
 		`It opens no port, so it can run beside a serving tiergate. Problems, warnings and notes are printed below the tables, one per line. ` +
 		`Only a line with "PROBLEM" changes the exit code. If the terminal is too small, some details are left out. ` +
 		`Output to a pipe is always complete.
@@ -56,7 +57,9 @@ func (c *CheckCmd) Help() string {
 With --bootstrap-servers it checks only the brokers. If that address is a gateway, a note says so. ` +
 		`In front of Kafka 4.2 or later, a gateway is recognized only if it rewrites addresses, and the user has DESCRIBE_CONFIGS on the cluster.
 
-With --json it prints an object with the keys ok, clusters (name, addresses, brokers, replication), problems, insecure, warnings and notes.
+With --json it prints an object with the keys ok, clusters (name, addresses, brokers, replication, acls), problems, insecure, warnings and notes. ` +
+		`acls has principal (null unless an ACL is missing and the principal is known), ` +
+		`missing (operation, resource_type, resource_name, pattern_type, needed_by), commands and cautions.
 
 With --through it verifies a running gateway instead, and only reads. It bootstraps at that address as a client does, ` +
 		`connects to every node at its advertised address, and finds addresses that bypass the gateway. ` +
@@ -90,6 +93,7 @@ Exit codes:
         or the brokers belong to several clusters; or a certificate has expired;
         or clients would refuse the certificate of a listener;
         or a broker refuses a certificate of client_identity;
+        or an ACL is missing without which -6, the monitor or the replicas do not work;
         or an ACL allows the address that tiergate connects from;
         or tiergate's password or token would cross the network unencrypted;
         with --through: a response or an address of the gateway is wrong,

@@ -300,6 +300,13 @@ func TestThroughVerifiesCertificates(t *testing.T) {
 	g = start(issue(t, private, byAddress), "127.0.0.1", fmt.Sprintf(", client_ca_file: %q", brokersCA))
 	wantThrough(t, g.withFile(), program.ExitIncomplete, "PROBLEM: bootstrap address", "log has the cause")
 
+	// A listener that requires a certificate gets tiergate's own, here from a properties file.
+	own := write("gate.properties", "security.protocol=SSL\nssl.truststore.type=PEM\nssl.truststore.location="+brokersCA+
+		"\nssl.keystore.type=PEM\nssl.keystore.location="+write("gate.pem", string(issue(t, ofBrokers, loopback("gate")).Keystore())))
+	g = startVerified(t, fixture.CertificateFolder(t, issue(t, private, byAddress)), cluster, fmt.Sprintf("command_config: %q, tls: {share_identity: true}", own),
+		rangeOfThree+fmt.Sprintf(", tls: {cert_file: cert.pem, key_file: key.pem, client_ca_file: %q}", brokersCA), "")
+	wantThrough(t, g.withFile(), program.ExitOK, "TLS: verified with the listener's own cert_file\n")
+
 	g = startVerified(t, t.TempDir(), cluster, fmt.Sprintf("tls: {ca_file: %q}", brokersCA), rangeOfThree, "")
 	wantThrough(t, g.withFile(), program.ExitOK, "TLS: none\n")
 	wantThrough(t, g.withBrokers(cluster, "--tls-ca", brokersCA), program.ExitOK, "TLS: none\n")
