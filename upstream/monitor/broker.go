@@ -49,6 +49,8 @@ type broker struct {
 	suspects map[identity]bool
 	// agesLackBytes is true once the budget of bytes has left a partition without its age.
 	agesLackBytes bool
+	// takesTurns is true if work may be left to the next round (turns.go).
+	takesTurns bool
 	// failed is true if the last round got no offsets from the broker.
 	failed bool
 }

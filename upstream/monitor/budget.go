@@ -19,8 +19,10 @@ const (
 	busyPerProbe, idlePerProbe = 100, 1000
 	idleAfter                  = instant(25_000)
 
-	// fetchesPerRound bounds the Fetch requests for the verdicts, and agesPerRound those for the ages.
+	// fetchesPerRound bounds the Fetch requests for the verdicts, and agesPerRound the ages and their requests.
 	fetchesPerRound, agesPerRound = 500, 100
+	// bytesPerAges bounds a response with the batches of several partitions, so that a slow link delivers it in time.
+	bytesPerAges = 256 << 10
 	// No such request begins after evidenceTime or agesTime, or after two thirds of the round's remaining time.
 	evidenceTime, agesTime = 15 * time.Second, 3 * time.Second
 

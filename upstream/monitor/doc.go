@@ -18,7 +18,7 @@
 //
 //	Metadata               of the monitored topics, from any broker
 //	from each leader, one request after the other:
-//	  ListOffsets -4, -5, -6, -1   for all of its partitions
+//	  ListOffsets -4, -5, -6, -1   for all of its partitions; Kafka 3.9 to 4.1 gets -2 in place of -6 (reading.go)
 //	  ListOffsets -2               where -6 has no offset although -5 is not at the end
 //	  DescribeLogDirs              for all of its partitions; other brokers get it too, for their space
 //	  ListOffsets                  the log end, where records may hide above the high watermark
@@ -28,7 +28,7 @@
 //	from each leader:
 //	  Fetch                        one batch for its age, for each partition whose -6 has changed (oldest.go)
 //
-// Each leader gets 4 to 14 requests for offsets. A round times out after the interval or 5 s, whichever is longer, and the
+// Each leader gets 4 requests for offsets, or up to 14 before Kafka 3.9. A round times out after the interval or 5 s, whichever is longer, and the
 // partitions of a leader that has not responded by then have no offsets. After a slow response, the following rounds may
 // take 32 times as long as that response, up to 160 s. When a broker stops responding, the partitions of other leaders can
 // be unknown too, for one or two rounds.
@@ -66,7 +66,9 @@
 // segment is closed, so are all before it, and their time goes on counting while copies finish.
 //
 // One probe clears a group of partitions, and about 8 short ones find a closed segment in it. Each partition is probed at most
-// every 25 s. Those come first that have waited longest, and the cause of a late partition comes before them all.
+// every 25 s. Those come first that have waited longest, and the cause of a late partition comes before them all. If a leader
+// has more than 300 busy partitions, those without a sign of a closed segment take turns, and are probed in every other round
+// (turns.go).
 //
 // Every response has one batch, that of the first partition. If batches are large, a probe therefore begins with a small one
 // in an active segment, called the pilot. If the pilot's segment closed, every probe would be early. So a closed segment
@@ -79,7 +81,7 @@
 // # What the evidence cannot show
 //
 // The overdue time is a lower bound. If the monitor saw the segment close, the true time is up to two intervals plus 3 %
-// longer. If a segment was closed before the start, and no copy has been started, its partition is unknown until the segment
+// longer, or three if the partition has waited for its turn. If a segment was closed before the start, and no copy has been started, its partition is unknown until the segment
 // is uploaded or overdue, which takes up to 3 minutes. A partition whose segments close every minute or two can be unknown
 // for a round. A reload or an upgrade keeps all times, and leaves a gap in the series only if its first round takes over 15 s.
 //
@@ -130,7 +132,7 @@
 //
 // ListOffsets finds the offset for a timestamp, but not the timestamp for an offset. So the monitor fetches the batch at
 // -6, and reads its header. The broker returns the whole batch, however small the request's byte limit is. A batch never
-// changes, so one Fetch is enough after each upload of a segment.
+// changes, so one Fetch is enough after each upload of a segment. Partitions with small batches share that Fetch.
 //
 // # The bytes
 //

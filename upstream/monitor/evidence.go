@@ -17,8 +17,9 @@ import (
 func (b *broker) gather(ctx context.Context, partitions []*Partition, clock func() time.Time) {
 	partitions = where(partitions, func(p *Partition) bool { return p.Err == nil && !p.untiered() })
 	b.partitions = partitions
+	fetches := b.evidenceFetches()
 	b.beginRound(instantOf(clock()), partitions)
-	b.allow(ctx, fetchesPerRound, b.limit, evidenceTime)
+	b.allow(ctx, fetches, b.limit, evidenceTime)
 	b.readLogEnds(ctx, where(partitions, (*Partition).mayHideRecords))
 	if b.pilot != nil && b.left() {
 		b.tryPilot(ctx, *b.pilot)
@@ -157,6 +158,14 @@ func (b *broker) questions(partitions []*Partition, clock func() time.Time) []qu
 	}
 	slices.SortStableFunc(all, func(a, b ranked) int {
 		return cmp.Or(cmp.Compare(b.steps, a.steps), cmp.Compare(a.class, b.class), cmp.Compare(a.backlog.Answered, b.backlog.Answered))
+	})
+	room := b.turnSize()
+	all = slices.DeleteFunc(all, func(one ranked) bool {
+		if one.class != busy || b.suspects[one.identity()] {
+			return false
+		}
+		room--
+		return room < 0 && one.backlog.mayAwaitTurn()
 	})
 	questions := make([]question, len(all))
 	for i, one := range all {

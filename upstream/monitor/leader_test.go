@@ -142,7 +142,11 @@ func (c scene) play(t *testing.T, look func(s *site, began instant, seen sightin
 	synctest.Test(t, func(t *testing.T) {
 		s := c.build()
 		start, moved := s.now, c.moveAt == 0
-		prober := NewProber(Options{Client: siteNode{s, 0}, FetchBudget: s.fetchBudget})
+		opts := Options{Client: siteNode{s, 0}, FetchBudget: s.fetchBudget}
+		if c.interval > 5*second { // A shorter one is that of `offsets --check`.
+			opts.Interval = c.interval.sub(0)
+		}
+		prober := NewProber(opts)
 		prober.connect = func(node int32) connection { return siteNode{s, node} }
 		for next := start + c.watchAt; next < start+c.watchAt+c.watchFor; next = max(next+c.interval, instantOf(time.Now())) {
 			if !moved && next >= start+c.moveAt {
@@ -338,7 +342,7 @@ func TestHealthyLeaderWithLargeBatches(t *testing.T) {
 	for seed := range uint64(4) {
 		c := hourly(1000)
 		c.seed = seed
-		c.wantBy(t, minute, true, map[string]int{"on_time": 1000})
+		c.wantBy(t, minute+c.interval, true, map[string]int{"on_time": 1000}) // Half of them wait a round for their turn.
 		c.check(5*minute).wantBy(t, minute, false, map[string]int{"on_time": 1000})
 
 		c = hourly(500)

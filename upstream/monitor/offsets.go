@@ -17,6 +17,7 @@ import (
 
 // offsets requests -4, -5, -6 and -1 of partitions, in this order (see the package documentation).
 func (b *broker) offsets(ctx context.Context, partitions []*Partition) error {
+	reading := b.reader.NewReading(idsOf(partitions))
 	for _, of := range []struct {
 		timestamp int64
 		offset    func(p *Partition) *int64
@@ -26,9 +27,11 @@ func (b *broker) offsets(ctx context.Context, partitions []*Partition) error {
 		{codec.EarliestPendingUploadTimestamp, func(p *Partition) *int64 { return &p.PendingUpload }},
 		{codec.LatestTimestamp, func(p *Partition) *int64 { return &p.End }},
 	} {
-		if err := b.offset(ctx, partitions, of.timestamp, of.offset); err != nil {
+		offsets, err := reading.Offsets(ctx, of.timestamp)
+		if err != nil {
 			return err
 		}
+		b.setOffsets(partitions, of.timestamp, offsets, of.offset)
 	}
 	b.explainUnavailable(ctx, partitions)
 	return b.explainNone(ctx, partitions)
@@ -75,9 +78,11 @@ func (b *broker) explainNone(ctx context.Context, partitions []*Partition) error
 	if len(open) == 0 {
 		return nil
 	}
-	if err := b.offset(ctx, open, codec.EarliestTimestamp, func(p *Partition) *int64 { return &p.logStart }); err != nil {
+	starts, err := b.reader.Read(ctx, idsOf(open), codec.EarliestTimestamp)
+	if err != nil {
 		return err
 	}
+	b.setOffsets(open, codec.EarliestTimestamp, starts, func(p *Partition) *int64 { return &p.logStart })
 	open = slices.DeleteFunc(open, func(p *Partition) bool { return p.Err != nil || !p.offsets().NeedsTopic() })
 	storage := b.storageOf(ctx, open)
 	for _, p := range open {
@@ -89,12 +94,8 @@ func (b *broker) explainNone(ctx context.Context, partitions []*Partition) error
 	return nil
 }
 
-// offset requests one timestamp of partitions. The error of a partition is set in it.
-func (b *broker) offset(ctx context.Context, partitions []*Partition, timestamp int64, into func(p *Partition) *int64) error {
-	offsets, err := b.reader.Read(ctx, idsOf(partitions), timestamp)
-	if err != nil {
-		return err
-	}
+// setOffsets gives each partition its offset for a timestamp, or its error.
+func (b *broker) setOffsets(partitions []*Partition, timestamp int64, offsets []lookup.Offset, into func(p *Partition) *int64) {
 	derived := timestamp <= codec.LatestTieredTimestamp && b.reader.readsMetadataTopic() && b.uploads.UploadsReady()
 	for i, p := range partitions {
 		switch {
@@ -105,7 +106,6 @@ func (b *broker) offset(ctx context.Context, partitions []*Partition, timestamp 
 			*into(p), p.Err = offsets[i].Offset, offsets[i].Err
 		}
 	}
-	return nil
 }
 
 func idsOf(partitions []*Partition) []lookup.Partition {

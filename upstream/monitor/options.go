@@ -50,7 +50,8 @@ type Options struct {
 	ExcludeTopics []string
 	// ByTopic exports no series for partitions, and keeps no trends. MaxPartitions does not apply.
 	ByTopic bool
-	// Interval is the time from the start of one round to that of the next.
+	// Interval is the time from the start of one round to that of the next. With Prober.RoundOf, 0 means that the caller
+	// waits for the verdicts, so that no probe is left to a later round.
 	Interval time.Duration
 	// MaxPartitions bounds the partitions, and with them the series. The first ones are
 	// monitored, in the order of their topics' names.

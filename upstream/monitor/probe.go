@@ -50,6 +50,9 @@ type fetched struct {
 	waited, transfer time.Duration
 	// records are those of the first partition that has any.
 	records []byte
+	// recordsOf has the records of each partition that has any. moreBytes counts those that are not in records.
+	recordsOf map[*Partition][]byte
+	moreBytes int
 	// failed are the partitions that the broker has not read from its log. It does not wait if there is one.
 	failed map[*Partition]error
 }
@@ -72,7 +75,7 @@ func (b *broker) spend(ctx context.Context, questions []question, to horizon, li
 	b.promised = false
 	got, err := b.segments.fetch(ctx, questions, to, limit, wait)
 	b.fetches--
-	b.spent += int64(len(got.records))
+	b.spent += int64(len(got.records) + got.moreBytes)
 	b.throttled = errors.Is(err, errThrottled)
 	if b.throttled { // Applications may share the quota.
 		b.spent = max(b.spent, b.limit)
@@ -155,31 +158,40 @@ func fetchOf(questions []question, to horizon, limit int32) *kmsg.FetchRequest {
 
 // read takes the records and the errors from a response.
 func (f *fetched) read(questions []question, resp *kmsg.FetchResponse) {
-	results := make(map[identity]error, len(questions))
+	type result struct {
+		records []byte
+		err     error
+	}
+	results := make(map[identity]result, len(questions))
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			err := kerr.ErrorForCode(p.ErrorCode)
 			if err == nil && p.PreferredReadReplica >= 0 {
 				err = errNoRecord
 			}
-			results[identity{t.Topic, t.TopicID, p.Partition}] = err
+			results[identity{t.Topic, t.TopicID, p.Partition}] = result{p.RecordBatches, err}
 			if len(f.records) == 0 {
 				f.records = p.RecordBatches
+			} else {
+				f.moreBytes += len(p.RecordBatches)
 			}
 		}
 	}
 	f.failed = map[*Partition]error{}
+	f.recordsOf = map[*Partition][]byte{}
 	for _, q := range questions {
 		// A response has either names or ids.
-		err, found := results[identity{topicID: q.topicID, partition: q.Partition.Partition}]
+		got, found := results[identity{topicID: q.topicID, partition: q.Partition.Partition}]
 		if !found {
-			err, found = results[identity{topic: q.Topic, partition: q.Partition.Partition}]
+			got, found = results[identity{topic: q.Topic, partition: q.Partition.Partition}]
 		}
-		if !found {
-			err = lookup.ErrOmitted
-		}
-		if err != nil {
-			f.failed[q.Partition] = err
+		switch {
+		case !found:
+			f.failed[q.Partition] = lookup.ErrOmitted
+		case got.err != nil:
+			f.failed[q.Partition] = got.err
+		case len(got.records) > 0:
+			f.recordsOf[q.Partition] = got.records
 		}
 	}
 }

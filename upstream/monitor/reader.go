@@ -33,6 +33,8 @@ type Reader struct {
 	talk    rewrite.Conversation
 	// listOffsets is the broker's highest version of that API.
 	listOffsets int16
+	// replay responds to ListOffsets in place of the broker, unless it is nil.
+	replay func(*kmsg.ListOffsetsRequest) kmsg.Response
 }
 
 // NewReader returns a reader that has sent nothing yet. uploads may be nil.
@@ -61,10 +63,8 @@ func (r *Reader) Computes() bool {
 func (r *Reader) readsMetadataTopic() bool { return r.talk.Support() == rewrite.SupportMetadataTopic }
 
 func (r *Reader) read(ctx context.Context, rows []lookup.Row, timestamp int64) ([]lookup.Offset, error) {
-	if r.talk.Support() == rewrite.SupportUnknown {
-		if err := r.learn(ctx); err != nil {
-			return nil, err
-		}
+	if err := r.learn(ctx); err != nil {
+		return nil, err
 	}
 	switch {
 	case r.talk.Support() != rewrite.SupportNone:
@@ -88,8 +88,11 @@ func firstVersionWith(timestamp int64) int16 {
 	return 1
 }
 
-// learn requests what the broker supports.
+// learn requests what the broker supports, unless that is known.
 func (r *Reader) learn(ctx context.Context) error {
+	if r.talk.Support() != rewrite.SupportUnknown {
+		return nil
+	}
 	resp, err := r.broker.Request(ctx, fixed{kmsg.NewPtrApiVersionsRequest(), 0})
 	if err != nil {
 		return err
@@ -193,6 +196,9 @@ func (r *Reader) send(ctx context.Context, frame []byte) ([]byte, error) {
 	req.SetVersion(version)
 	if err = req.ReadFrom(frame[body:]); err != nil {
 		return nil, err
+	}
+	if list, ok := req.(*kmsg.ListOffsetsRequest); ok && r.replay != nil {
+		return lookup.ResponseFrame(r.replay(list), codec.Flexible)
 	}
 	resp, err := r.broker.Request(ctx, fixed{req, version})
 	if err != nil {
