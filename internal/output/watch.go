@@ -11,16 +11,21 @@ import (
 
 // Watch calls show at once and then at an interval, until it fails or ctx ends.
 func Watch(ctx context.Context, every time.Duration, show func() error) error {
-	ticker := time.NewTicker(max(every, 100*time.Millisecond))
-	defer ticker.Stop()
+	return Repeat(ctx, func() (time.Duration, error) { return every, show() })
+}
+
+// Repeat is Watch for a function that returns the time from the start of its call to that of the next one.
+func Repeat(ctx context.Context, show func() (every time.Duration, err error)) error {
 	for {
-		if err := show(); err != nil {
+		began := time.Now()
+		every, err := show()
+		if err != nil || ctx.Err() != nil {
 			return err
 		}
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-ticker.C:
+		case <-time.After(max(every, 100*time.Millisecond) - time.Since(began)):
 		}
 	}
 }

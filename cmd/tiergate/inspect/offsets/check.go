@@ -4,6 +4,7 @@
 package offsets
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -65,8 +66,12 @@ func (c *Options) repeatUntilSettled(ctx context.Context, client *bootstrap.Clie
 	var noted time.Time
 	fullDisks := 0 // that the notes have named
 	errSettled := errors.New("settled")
-	err := output.Watch(ctx, c.Every, func() error {
-		table, err := c.request(ctx, client, checkRetries)
+	err := output.Watch(ctx, cmp.Or(c.Every, defaultEvery), func() error {
+		notes := stderr
+		if last != nil { // Later rounds have a note of their own.
+			notes = io.Discard
+		}
+		table, err := c.requestAloud(ctx, client, checkRetries, notes)
 		var waitsFor string
 		switch {
 		case err != nil && last == nil:
@@ -74,6 +79,7 @@ func (c *Options) repeatUntilSettled(ctx context.Context, client *bootstrap.Clie
 		case err != nil:
 			waitsFor = "the brokers: " + err.Error()
 		default:
+			fmt.Fprint(notes, table.probingNote())
 			rd := verdicts.addVerdicts(ctx, table, overdue.TimeFor(overdue.RoundRequests, table.latency(), c.roundTime()))
 			turnsLate := rd.exitCode() == exitLate && (last == nil || last.exitCode() != exitLate)
 			if turnsLate { // The operator should not wait for that news.

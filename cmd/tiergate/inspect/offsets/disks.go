@@ -5,7 +5,6 @@ package offsets
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"tiergate/cmd/tiergate/shell"
@@ -23,9 +22,14 @@ type disks struct {
 
 // downNodes returns the nodes of the rows' replicas that Metadata does not list as brokers.
 func (t *offsetTable) downNodes() (down []int32) {
+	seen := map[int32]bool{}
+	for _, id := range t.nodes {
+		seen[id] = true
+	}
 	for _, r := range t.rows {
 		for _, id := range r.Replicas {
-			if !slices.Contains(t.nodes, id) && !slices.Contains(down, id) {
+			if !seen[id] {
+				seen[id] = true
 				down = append(down, id)
 			}
 		}

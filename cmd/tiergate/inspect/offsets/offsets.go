@@ -23,6 +23,7 @@ import (
 
 const (
 	defaultTimeout = 30 * time.Second
+	defaultEvery   = 5 * time.Second
 	// checkMargin makes a check long enough to watch a closed segment until it is overdue.
 	checkMargin = time.Minute
 	// glanceTime is how long a terminal waits for the verdict below the table.
@@ -39,7 +40,7 @@ type Options struct {
 	Check            bool          `help:"Print only whether uploads are late, and say so with the exit code. This waits for the verdicts and their causes."`
 	Timeout          time.Duration `placeholder:"TIME" help:"Timeout of the whole command (30s); with --watch, of each table. With --check, the default is a minute more than --overdue-after."`
 	Watch            bool          `help:"Keep printing the offsets until Ctrl-C. This adds overdue uploads, sizes in bytes, and the age of the first record that is not uploaded yet."`
-	Every            time.Duration `default:"5s" help:"Time between two tables with --watch, and between two rounds with --check (${default})."`
+	Every            time.Duration `placeholder:"TIME" help:"Time between two tables with --watch, and between two rounds with --check (5s). With --watch, the default grows to 30s for leaders with 1,000 partitions, to spare them."`
 	OverdueAfter     time.Duration `placeholder:"TIME" help:"How long a closed segment may be due for upload before its partition is overdue (2m). Raise it if healthy copies take longer."`
 	FetchBudget      budget        `placeholder:"SIZE" help:"Records that may be fetched from each leader in 30 s (8MiB). Raise it if verdicts or ages are missing because batches are large."`
 
@@ -108,9 +109,7 @@ func (c *Options) List(ctx context.Context, software string, out, stderr io.Writ
 func (c *Options) once(ctx context.Context, client *bootstrap.Client, size output.Size, out, stderr io.Writer) error {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout())
 	defer cancel()
-	done := program.Waiting(stderr, func() string { return fmt.Sprintf("the brokers, for up to %v (--timeout)", c.timeout()) })
-	table, err := c.request(ctx, client, c.timeout()/2)
-	done()
+	table, err := c.requestAloud(ctx, client, c.timeout()/2, stderr)
 	if err != nil {
 		return err
 	}
@@ -127,6 +126,7 @@ func (c *Options) once(ctx context.Context, client *bootstrap.Client, size outpu
 	}
 	fmt.Fprint(stderr, table.notes())
 	if !c.JSON && size != (output.Size{}) {
+		fmt.Fprint(stderr, table.probingNote())
 		rd := c.newJudge(client).addVerdicts(ctx, table, glanceTime)
 		text := "\n" + rd.report(size, c.tools, withCommands)
 		if rd.waitsFor() != "" {
@@ -140,6 +140,12 @@ func (c *Options) once(ctx context.Context, client *bootstrap.Client, size outpu
 		return nil
 	}
 	return &program.Exit{Code: program.ExitIncomplete, Err: table.reasons()}
+}
+
+// requestAloud is request, with a note if the brokers take long.
+func (c *Options) requestAloud(ctx context.Context, client *bootstrap.Client, retryFor time.Duration, notes io.Writer) (*offsetTable, error) {
+	defer program.Waiting(notes, func() string { return fmt.Sprintf("the brokers, for up to %v (--timeout)", c.timeout()) })()
+	return c.request(ctx, client, retryFor)
 }
 
 // request returns the table, within the timeout.

@@ -37,6 +37,17 @@ func (r *partitionRow) unknown() overdue.Reason {
 	return ""
 }
 
+// quickToProbe is how many partitions of a leader get their first verdict within about 3 s.
+const quickToProbe = 400
+
+// probingNote announces a first verdict that takes long, and is empty otherwise.
+func (t *offsetTable) probingNote() string {
+	if t.mostOnOneLeader() <= quickToProbe {
+		return ""
+	}
+	return fmt.Sprintf("note: looking for closed segments in %s, which takes about 7 s for each 1,000 of a leader\n", countPartitions(len(t.rows)))
+}
+
 // computedNote is for a table whose -6 does not come from the brokers.
 const computedNote = "note: tiergate has computed the earliest pending upload offset (-6) from other offsets, " +
 	"because a leader does not serve it.\n"

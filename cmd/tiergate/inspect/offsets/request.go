@@ -151,12 +151,11 @@ func (s source) readColumns(ctx context.Context, reader *monitor.Reader, rows []
 	for i, r := range rows {
 		ids[i] = r.Partition
 	}
+	reading := reader.NewReading(ids)
 	for col, of := range columns() {
-		began := time.Now()
 		step, cancel := context.WithTimeout(ctx, s.stepTime)
-		offsets, err := reader.Read(step, ids, of.timestamp)
+		offsets, err := reading.Offsets(step, of.timestamp)
 		cancel()
-		latency := time.Since(began)
 		unsupported := errors.Is(err, monitor.ErrUnsupported)
 		if err != nil && !unsupported {
 			return err
@@ -171,7 +170,7 @@ func (s source) readColumns(ctx context.Context, reader *monitor.Reader, rows []
 			default:
 				r.cells[col] = cell{state: cellReturned, offset: offsets[i].Offset}
 			}
-			r.latency = latency
+			r.latency = reading.Latency()
 			r.computed = reader.Computes()
 		}
 	}

@@ -128,6 +128,18 @@ type offsetTable struct {
 	watched bool
 }
 
+// mostOnOneLeader returns the number of partitions of the leader that has most.
+func (t *offsetTable) mostOnOneLeader() (most int) {
+	led := map[*server]int{}
+	for _, r := range t.rows {
+		if r.server != nil {
+			led[r.server]++
+			most = max(most, led[r.server])
+		}
+	}
+	return most
+}
+
 // topicsOf returns each topic once, in order.
 func topicsOf(rows []*partitionRow) []string {
 	topics := make([]string, len(rows))

@@ -18,18 +18,32 @@ import (
 	"tiergate/internal/program"
 )
 
-// firstWait is how long the first table waits for sizes, ages and verdicts. Those that take longer are in the next table.
-const firstWait = time.Second
+const (
+	// firstWait is how long the first table waits for sizes, ages and verdicts. Those that take longer are in the next table.
+	firstWait = time.Second
+	// Without --every, a leader gets the requests for about partitionsPerEvery partitions in defaultEvery. But tables are at most
+	// longestEvery apart, which is the monitor's default interval.
+	partitionsPerEvery = 175
+	longestEvery       = 30 * time.Second
+)
+
+// every returns the default time until the next table. What a table costs a broker grows with the partitions that it leads.
+func (t *offsetTable) every() time.Duration {
+	return min(defaultEvery*time.Duration(1+t.mostOnOneLeader()/partitionsPerEvery), longestEvery)
+}
 
 // watch prints a table again and again until ctx ends. A failure is printed in its place.
 func (c *Options) watch(ctx context.Context, client *bootstrap.Client, w, stderr io.Writer) error {
 	verdicts := c.newJudge(client)
+	verdicts.opts.Interval = cmp.Or(c.Every, longestEvery)
 	wait := min(firstWait, c.roundTime())
+	isFirst := true
 	var clusterID, recreated string
-	return output.Watch(ctx, c.Every, func() error {
+	return output.Repeat(ctx, func() (time.Duration, error) {
+		every := cmp.Or(c.Every, defaultEvery)
 		table, err := c.request(ctx, client, c.roundTime()/2)
 		if ctx.Err() != nil {
-			return nil
+			return every, nil
 		}
 		if id := client.ClusterID(); clusterID != "" && id != clusterID {
 			recreated = fmt.Sprintf("note: the cluster id has changed from %q to %q at %s\n", clusterID, id, time.Now().Format(time.DateTime))
@@ -43,8 +57,12 @@ func (c *Options) watch(ctx context.Context, client *bootstrap.Client, w, stderr
 			table.watched = true
 			rd = verdicts.addVerdicts(ctx, table, wait)
 			wait = c.roundTime()
+			if !isFirst { // The second table completes the first, so it comes soon.
+				every = cmp.Or(c.Every, table.every())
+			}
+			isFirst = false
 		}
-		size, head := output.SizeOf(w), output.WatchHead(c.Every)+recreated
+		size, head := output.SizeOf(w), output.WatchHead(every)+recreated
 		switch {
 		case c.JSON && err != nil:
 			_, err = fmt.Fprintln(stderr, err)
@@ -56,7 +74,7 @@ func (c *Options) watch(ctx context.Context, client *bootstrap.Client, w, stderr
 		default:
 			_, err = fmt.Fprint(w, size.Clear()+rd.screen(size.Wrap(head), size, c.tools))
 		}
-		return err
+		return every, err
 	})
 }
 

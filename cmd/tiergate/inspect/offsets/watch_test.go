@@ -7,6 +7,7 @@ import (
 	"context"
 	"io"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -98,6 +99,49 @@ func TestHeadingOfPendingUpload(t *testing.T) {
 	} {
 		if got := table.text(table.rows, size); !strings.Contains(got, want) {
 			t.Errorf("%v: got\n%swant %s", size, got, want)
+		}
+	}
+}
+
+func TestWatchSparesLargeLeaders(t *testing.T) {
+	for _, c := range []struct {
+		leaders, partitionsEach int
+		want                    time.Duration
+	}{{0, 0, 5 * time.Second}, {50, 100, 5 * time.Second}, {1, 400, 15 * time.Second}, {1, 1000, 30 * time.Second}, {2, 4000, 30 * time.Second}} {
+		table := &offsetTable{}
+		for range c.leaders {
+			table.rows = append(table.rows, slices.Repeat([]*partitionRow{{server: &server{}}}, c.partitionsEach)...)
+		}
+		if got := table.every(); got != c.want {
+			t.Errorf("%d leaders of %d partitions: a table every %v, want %v", c.leaders, c.partitionsEach, got, c.want)
+		}
+	}
+}
+
+// A broker without -6 gets no more ListOffsets requests than the table has other columns.
+func TestTableRequestsEachOffsetOnce(t *testing.T) {
+	cluster, err := sim.New(sim.Options{Brokers: 1, Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cluster.Close()
+	options := Options{BootstrapServers: cluster.Addresses()}
+	if err := options.List(t.Context(), "test", io.Discard, io.Discard); err != nil {
+		t.Fatal(err)
+	}
+	if got := cluster.RequestsOf(kmsg.ListOffsets); got != 4 {
+		t.Errorf("%d ListOffsets requests, want 4", got)
+	}
+}
+
+func TestLongProbingIsAnnounced(t *testing.T) {
+	for partitions, want := range map[int]string{
+		400:  "",
+		2000: "note: looking for closed segments in 2,000 partitions, which takes about 7 s for each 1,000 of a leader\n",
+	} {
+		table := &offsetTable{rows: slices.Repeat([]*partitionRow{{server: &server{}}}, partitions)}
+		if got := table.probingNote(); got != want {
+			t.Errorf("%d partitions: got %q, want %q", partitions, got, want)
 		}
 	}
 }
