@@ -4,8 +4,8 @@
 package output
 
 import (
+	"bytes"
 	"cmp"
-	"fmt"
 	"io"
 	"math"
 	"slices"
@@ -90,50 +90,81 @@ type Table struct {
 // minName is how much of a name is always shown.
 const minName = 12
 
-// Fit returns the table, as far as it fits the width, and the columns that are left out.
+// gap is between two columns.
+const gap = "  "
+
+// Fit returns the table, as far as it fits the width, and the columns that are left out. It decides by the widths of the
+// columns, so that a table of many lines is formatted only once.
 func (s Size) Fit(t Table) (text string, omitted []int) {
-	text = t.String()
-	for i := 0; i < len(t.Spare) && !s.Fits(text); i++ {
+	widths := t.widths()
+	excess := func() int {
+		total := -len(gap)
+		for _, i := range t.shown(omitted) {
+			total += widths[i] + len(gap)
+		}
+		return total - cmp.Or(s.Columns, math.MaxInt32)
+	}
+	for i := 0; i < len(t.Spare) && excess() > 0; i++ {
 		omitted = t.Spare[:i+1]
-		text = t.format(omitted, math.MaxInt)
 	}
-	for name := s.Columns; name >= minName && !s.Fits(text); name-- {
-		text = t.format(omitted, name)
+	if excess() > 0 && s.Columns >= minName {
+		widths[t.Name] = min(widths[t.Name], max(widths[t.Name]-excess(), minName))
 	}
-	return text, omitted
+	return t.format(t.shown(omitted), widths), omitted
 }
 
 // String returns the table at its full width.
-func (t Table) String() string { return t.format(nil, math.MaxInt) }
+func (t Table) String() string { return t.format(t.shown(nil), t.widths()) }
 
-func (t Table) format(omitted []int, name int) string {
-	cell := func(line []string, i int) string {
-		text := []rune(program.Printable(line[i]))
-		if i == t.Name && len(text) > name { // names differ at their beginning or at their end
-			return string(text[:name/2]) + "…" + string(text[len(text)-(name-1)/2:])
+// shown returns the columns that are neither hidden nor omitted.
+func (t Table) shown(omitted []int) (columns []int) {
+	for i := range t.Lines[0] {
+		if !slices.Contains(omitted, i) && !slices.Contains(t.Hidden, i) {
+			columns = append(columns, i)
 		}
-		return string(text)
 	}
+	return columns
+}
+
+// widths returns the width of the longest cell of each column.
+func (t Table) widths() []int {
 	widths := make([]int, len(t.Lines[0]))
 	for _, line := range t.Lines {
 		for i := range line {
-			widths[i] = max(widths[i], utf8.RuneCountInString(cell(line, i)))
+			widths[i] = max(widths[i], utf8.RuneCountInString(program.Printable(line[i])))
 		}
 	}
+	return widths
+}
+
+func (t Table) format(columns, widths []int) string {
 	var out strings.Builder
+	var text []byte
 	for _, line := range t.Lines {
-		var cells []string
-		for i, width := range widths {
+		text = text[:0]
+		for _, i := range columns {
+			cell := shorten(program.Printable(line[i]), widths[i])
+			padding := strings.Repeat(" ", widths[i]-utf8.RuneCountInString(cell))
 			if t.Numbers == 0 || i < t.Numbers || slices.Contains(t.Left, i) {
-				width = -width
+				text = append(append(text, cell...), padding...)
+			} else {
+				text = append(append(text, padding...), cell...)
 			}
-			if !slices.Contains(omitted, i) && !slices.Contains(t.Hidden, i) {
-				cells = append(cells, fmt.Sprintf("%*s", width, cell(line, i)))
-			}
+			text = append(text, gap...)
 		}
-		out.WriteString(strings.TrimRight(strings.Join(cells, "  "), " ") + "\n")
+		out.Write(bytes.TrimRight(text, " "))
+		out.WriteByte('\n')
 	}
 	return out.String()
+}
+
+// shorten leaves out the middle of a name that is too long, because names differ at their beginning or at their end.
+func shorten(name string, width int) string {
+	if utf8.RuneCountInString(name) <= width {
+		return name
+	}
+	runes := []rune(name)
+	return string(runes[:width/2]) + "…" + string(runes[len(runes)-(width-1)/2:])
 }
 
 // Room returns how many more lines fit beside a text, and the prompt or cursor below it.

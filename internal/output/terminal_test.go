@@ -5,7 +5,10 @@ package output
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
+	"unicode/utf8"
 )
 
 func TestWrap(t *testing.T) {
@@ -31,5 +34,19 @@ func TestFit(t *testing.T) {
 		if text, omitted := (Size{Columns: columns}).Fit(table); text+fmt.Sprint(omitted) != want {
 			t.Errorf("%d columns: got\n%s%v\nwant\n%s", columns, text, omitted, want)
 		}
+	}
+}
+
+// A shortened name takes a few allocations. Formatting the table for each possible width would take hundreds for each line.
+func TestFitFormatsOnce(t *testing.T) {
+	const lines = 1000
+	table := Table{Lines: slices.Repeat([][]string{{strings.Repeat("n", 249), "123456789012", "123456789012", "1"}}, lines), Numbers: 1, Spare: []int{3}}
+	size := Size{Columns: 80, Rows: 24}
+	var text string
+	if allocations := testing.AllocsPerRun(1, func() { text, _ = size.Fit(table) }); allocations > 6*lines {
+		t.Errorf("%v allocations for %d lines", allocations, lines)
+	}
+	if first, _, _ := strings.Cut(text, "\n"); utf8.RuneCountInString(first) != size.Columns {
+		t.Errorf("the first line is %q, want %d columns", first, size.Columns)
 	}
 }

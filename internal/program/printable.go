@@ -12,6 +12,9 @@ import (
 // Printable escapes control characters, line ends among them, and invalid UTF-8, as Go does in quoted
 // text. Text of a peer, such as a broker's host name, then cannot control a terminal or add a line.
 func Printable(text string) string {
+	if !strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' }) { // Large tables have millions of such cells.
+		return text
+	}
 	var b strings.Builder
 	for text != "" {
 		r, size := utf8.DecodeRuneInString(text)
