@@ -233,10 +233,11 @@ func (s *survey) describe(ctx context.Context, topics []string) ([]*Partition, e
 		listed[b.NodeID] = true
 	}
 	var all []*Partition
+	var errs []error
 	for _, t := range resp.Topics {
 		name := *cmp.Or(t.Topic, new(""))
 		if t.ErrorCode != 0 {
-			err = errors.Join(err, fmt.Errorf("topic %q: %w", name, kerr.ErrorForCode(t.ErrorCode)))
+			errs = append(errs, fmt.Errorf("topic %q: %w", name, kerr.ErrorForCode(t.ErrorCode)))
 			continue
 		}
 		for _, described := range t.Partitions {
@@ -258,7 +259,7 @@ func (s *survey) describe(ctx context.Context, topics []string) ([]*Partition, e
 		}
 	}
 	slices.SortFunc(all, compare)
-	return all, err
+	return all, errors.Join(errs...)
 }
 
 func compare(a, b *Partition) int { return a.id().Compare(b.id()) }

@@ -340,3 +340,14 @@ func TestRepair(t *testing.T) {
 	f(Repair{}, in(Intact), out(Building))
 	f(Repair{})
 }
+
+// If each error wrapped the ones before it, their text would take time that grows with the square of the topics.
+func TestErrorsOfManyTopicsAreFlat(t *testing.T) {
+	const topics = 1000
+	resp := &kmsg.MetadataResponse{Topics: slices.Repeat([]kmsg.MetadataResponseTopic{{Topic: new("t"), ErrorCode: kerr.TopicAuthorizationFailed.Code}}, topics)}
+	cluster := requestor(func(context.Context, kmsg.Request) (kmsg.Response, error) { return resp, nil })
+	_, err := newSurvey(cluster, nil, Options{}).take(t.Context(), []string{"t"})
+	if joined, ok := err.(interface{ Unwrap() []error }); !ok || len(joined.Unwrap()) != topics { //nolint:errorlint // The outermost error counts.
+		t.Errorf("got a %T, want a list of %d errors", err, topics)
+	}
+}

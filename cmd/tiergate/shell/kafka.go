@@ -7,7 +7,6 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -48,8 +47,10 @@ func (k Kafka) OnTopic(topic string, id [16]byte, command string) string {
 // OnTopicsOf is OnTopic for all topics of a plan. It needs only one call of Kafka's tool, which takes seconds.
 func (k Kafka) OnTopicsOf(plan Plan, command string) string {
 	var topics, ids []string
+	seen := map[string]bool{}
 	for _, p := range plan.Partitions {
-		if !slices.Contains(topics, p.Topic) {
+		if !seen[p.Topic] {
+			seen[p.Topic] = true
 			topics = append(topics, p.Topic)
 			ids = append(ids, encodeID(p.TopicID))
 		}

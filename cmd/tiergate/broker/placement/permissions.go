@@ -10,9 +10,11 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/errgroup"
 
 	"tiergate/codec"
 	"tiergate/internal/output"
@@ -22,15 +24,9 @@ import (
 // CheckPermissions returns an error if the client may not do all that a run needs. Metadata omits the
 // topics that it may not describe, so their names are taken from the brokers' log directories.
 func (c *Cluster) CheckPermissions(ctx context.Context, v *View, chosen func(topic string) bool) error {
-	stored := map[string]bool{}
-	for _, n := range v.Brokers {
-		sizes, err := c.Sizes(ctx, n.NodeID, nil)
-		if errors.Is(err, kerr.ClusterAuthorizationFailed) {
-			return c.Lacks("DESCRIBE on the cluster")
-		}
-		for p := range sizes {
-			stored[p.Topic] = true
-		}
+	stored, err := c.storedTopics(ctx, v.Brokers)
+	if err != nil {
+		return err
 	}
 	req := lookup.MetadataRequest(slices.AppendSeq([]string{}, maps.Keys(stored)))
 	req.IncludeTopicAuthorizedOperations = true
@@ -62,4 +58,30 @@ func (c *Cluster) CheckPermissions(ctx context.Context, v *View, chosen func(top
 		return c.Lacks(strings.Join(all, "; "))
 	}
 	return nil
+}
+
+// brokersAtOnce bounds the responses with all logs of a broker that are in memory at a time.
+const brokersAtOnce = 16
+
+// storedTopics returns the topics in the log directories of the brokers that respond.
+func (c *Cluster) storedTopics(ctx context.Context, brokers []codec.Node) (map[string]bool, error) {
+	var mu sync.Mutex
+	stored := map[string]bool{}
+	requests, ctx := errgroup.WithContext(ctx) // Brokers log each denial, so the first one ends the requests.
+	requests.SetLimit(brokersAtOnce)
+	for _, n := range brokers {
+		requests.Go(func() error {
+			sizes, err := c.Sizes(ctx, n.NodeID, nil)
+			if errors.Is(err, kerr.ClusterAuthorizationFailed) {
+				return c.Lacks("DESCRIBE on the cluster")
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			for p := range sizes {
+				stored[p.Topic] = true
+			}
+			return nil
+		})
+	}
+	return stored, requests.Wait()
 }

@@ -210,8 +210,9 @@ func (r *run) verify(ctx context.Context, arrived []*partition) error {
 		return err
 	}
 	states := map[lookup.Partition]survey.State{}
+	slices.Sort(topics)
 	for _, p := range arrived {
-		if slices.Contains(topics, p.Topic) {
+		if _, tiered := slices.BinarySearch(topics, p.Topic); tiered {
 			states[p.Partition] = survey.Unknown
 		}
 	}

@@ -136,6 +136,7 @@ func (s *site) checkCluster(ctx context.Context, partitions []*partition) error 
 	for _, note := range p.Unmatched(s.broker.ID, topicsOf(partitions)) {
 		s.display.note(note)
 	}
+	defer program.Waiting(s.display.stderr, func() string { return "the brokers' versions, and the permissions" })()
 	if err := s.cluster.CheckVersions(ctx); err != nil {
 		return err
 	}

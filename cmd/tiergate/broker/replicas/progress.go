@@ -28,8 +28,8 @@ func showProgress(ctx context.Context, w io.Writer) (update func(survey.Progress
 	began := time.Now()
 	printer.Go(func() {
 		_ = output.Watch(ctx, progressEvery, func() error {
-			if p := latest.Load(); p != nil && time.Since(began) >= progressEvery {
-				fmt.Fprintln(w, progressText(*p))
+			if time.Since(began) >= progressEvery {
+				fmt.Fprintln(w, progressText(latest.Load()))
 			}
 			return nil
 		})
@@ -41,7 +41,11 @@ func showProgress(ctx context.Context, w io.Writer) (update func(survey.Progress
 	return func(p survey.Progress) { latest.Store(&p) }, stop
 }
 
-func progressText(p survey.Progress) string {
+// progressText is given nil before the first step that counts its work.
+func progressText(p *survey.Progress) string {
+	if p == nil {
+		return "Reading the topics, and the offsets of their replicas."
+	}
 	done, total := output.Grouped(p.Done), output.Grouped(p.Total)
 	if p.Step == survey.ReadingMetadata {
 		return fmt.Sprintf("Reading %s: %s of %s records.", codec.RemoteLogMetadata, done, total)

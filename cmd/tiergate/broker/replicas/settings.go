@@ -112,7 +112,11 @@ func (r report) keepWithoutMetadata() []shell.Step {
 func (r report) undoRetention() []shell.Step {
 	stillLost := topicsOf(r.partitionsWith(func(one row) bool { return one.lacksMetadata() && !one.regainsMetadata() }))
 	topics := topicsOf(r.partitionsWith(func(one row) bool { return one.hasLocalCopy() || one.regainsMetadata() }))
-	topics = slices.DeleteFunc(topics, func(topic string) bool { return slices.Contains(stillLost, topic) })
+	slices.Sort(stillLost)
+	topics = slices.DeleteFunc(topics, func(topic string) bool {
+		_, found := slices.BinarySearch(stillLost, topic)
+		return found
+	})
 	if len(topics) == 0 {
 		return nil
 	}
