@@ -13,7 +13,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"github.com/prometheus/client_golang/prometheus/testutil"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
 	"tiergate/loadtest/rig/sim"
@@ -114,18 +113,6 @@ func largeBed(b *testing.B, v sim.Version, outage bool) *bed {
 			b.Fatal(err)
 		}
 	}
-	// kfake has no records, so it would call every offset out of range.
-	of.cluster.Kfake().ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
-		of.cluster.Kfake().KeepControl()
-		resp := req.ResponseKind().(*kmsg.FetchResponse)
-		for _, t := range req.(*kmsg.FetchRequest).Topics {
-			read := kmsg.FetchResponseTopic{Topic: t.Topic, TopicID: t.TopicID}
-			for _, p := range t.Partitions {
-				read.Partitions = append(read.Partitions, kmsg.FetchResponseTopicPartition{Partition: p.Partition, PreferredReadReplica: -1})
-			}
-			resp.Topics = append(resp.Topics, read)
-		}
-		return resp, nil, true
-	})
+	of.cluster.ServeEmptyFetches()
 	return of
 }

@@ -49,7 +49,7 @@ func (c *Cluster) RecordUploads() error {
 				continue
 			}
 			segment := tierlog.RemoteSegment{
-				Topic: t.name, TopicID: c.kfake.TopicInfo(t.name).TopicID, Partition: int32(i),
+				Topic: t.name, TopicID: t.id, Partition: int32(i),
 				Start: start, End: p.log.HighestRemote(), Epochs: p.log.RemoteEpochs(start),
 			}
 			p.recordedTo = segment.End + 1
@@ -66,10 +66,12 @@ func (c *Cluster) writeMetadata(values ...[]byte) error {
 			return fmt.Errorf("sim: %w", err)
 		}
 	}
-	for _, value := range values {
-		if err := c.client.ProduceSync(c.ctx, &kgo.Record{Topic: codec.RemoteLogMetadata, Value: value}).FirstErr(); err != nil {
-			return fmt.Errorf("sim: produce to %s: %w", codec.RemoteLogMetadata, err)
-		}
+	records := make([]*kgo.Record, len(values))
+	for i, value := range values {
+		records[i] = &kgo.Record{Topic: codec.RemoteLogMetadata, Value: value}
+	}
+	if err := c.client.ProduceSync(c.ctx, records...).FirstErr(); err != nil {
+		return fmt.Errorf("sim: produce to %s: %w", codec.RemoteLogMetadata, err)
 	}
 	return nil
 }

@@ -93,9 +93,7 @@ func (c *Cluster) fillListOffsets(nodeID int32, request *kmsg.ListOffsetsRequest
 	requested := make(map[topicPartition]*kmsg.ListOffsetsRequestTopicPartition)
 	for i := range request.Topics {
 		t := &request.Topics[i]
-		if known := c.topics[t.Topic]; known != nil {
-			c.catchUp(known)
-		}
+		c.catchUpWithClients(t.Topic)
 		for j := range t.Partitions {
 			requested[topicPartition{t.Topic, t.Partitions[j].Partition}] = &t.Partitions[j]
 		}
@@ -170,9 +168,7 @@ func (c *Cluster) fillOffsetForLeaderEpoch(request *kmsg.OffsetForLeaderEpochReq
 	response.Topics = response.Topics[:0]
 	for i := range request.Topics {
 		t := &request.Topics[i]
-		if known := c.topics[t.Topic]; known != nil {
-			c.catchUp(known)
-		}
+		c.catchUpWithClients(t.Topic)
 		out := kmsg.NewOffsetForLeaderEpochResponseTopic()
 		out.Topic = t.Topic
 		n := len(t.Partitions)

@@ -29,7 +29,7 @@ const (
 	ProducedRecords Records = iota
 	// NoRecords topics serve ListOffsets and OffsetForLeaderEpoch only. A start with
 	// thousands of partitions or millions of offsets is then as fast as with none.
-	// Clients must not produce to them.
+	// Clients must not produce to them, or elect their leaders.
 	NoRecords
 )
 
@@ -99,6 +99,7 @@ type Cluster struct {
 	mu              sync.Mutex
 	closed          bool
 	topics          map[string]*topic
+	names           map[[16]byte]string // of the topics, by id
 	describeConfigs DescribeConfigs
 	system          codec.RemoteStorage
 
@@ -123,6 +124,7 @@ func New(options Options) (*Cluster, error) {
 	c := &Cluster{
 		options:         options,
 		topics:          make(map[string]*topic),
+		names:           make(map[[16]byte]string),
 		describeConfigs: options.DescribeConfigs,
 		system:          options.SystemRemoteStorage,
 		conns:           make(map[*conn]struct{}),

@@ -29,6 +29,7 @@ type Topic struct {
 
 type topic struct {
 	name       string
+	id         [16]byte
 	records    Records
 	partitions []*partition
 }
@@ -70,7 +71,7 @@ func (c *Cluster) addTopic(t Topic) error {
 	if err := c.kfake.CreateTopic(t.Name, int32(len(t.Partitions)), maps.Clone(t.Configs)); err != nil {
 		return err
 	}
-	added := &topic{name: t.Name, records: t.Records}
+	added := &topic{name: t.Name, id: c.kfake.TopicInfo(t.Name).TopicID, records: t.Records}
 	for _, l := range t.Partitions {
 		added.partitions = append(added.partitions, &partition{log: l})
 	}
@@ -80,6 +81,7 @@ func (c *Cluster) addTopic(t Topic) error {
 		}
 	}
 	c.topics[t.Name] = added
+	c.names[added.id] = t.Name
 	return nil
 }
 
@@ -168,6 +170,14 @@ func (c *Cluster) catchUp(t *topic) {
 		if t.records == ProducedRecords {
 			p.catchUp(infos[i])
 		}
+	}
+}
+
+// catchUpWithClients is catchUp before a response. It leaves out topics without records, which only Update and MoveLeader
+// change, because catchUp visits all partitions of a topic.
+func (c *Cluster) catchUpWithClients(name string) {
+	if t := c.topics[name]; t != nil && t.records == ProducedRecords {
+		c.catchUp(t)
 	}
 }
 
