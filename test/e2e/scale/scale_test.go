@@ -58,8 +58,7 @@ func BenchmarkLargeCluster(b *testing.B) {
 	})
 }
 
-// BenchmarkPendingUpload requests -6 of all partitions. They are on few brokers, because the
-// simulator visits all partitions of a topic for each request.
+// BenchmarkPendingUpload requests -6 of all partitions, which are on few brokers.
 func BenchmarkPendingUpload(b *testing.B) {
 	gate, client := start(b, 5)
 	request := pendingUpload()
