@@ -268,14 +268,16 @@ func (d *deployment) awaitBrokers() {
 	d.Must(err)
 	marker := fmt.Sprintf("marker-%d", len(topics))
 	d.Must(d.CreateTopic(d.Ctx, marker, 1, 1, nil))
-	for _, n := range d.Brokers() {
-		if n.Running() {
-			d.Await("the topic "+marker, func(ctx context.Context) error {
-				_, err := kafka.TopicMetadata(ctx, cluster.AtVersion(cluster.Address(n.Address()), 9), marker)
-				return err
-			})
-		}
+	for _, n := range d.running() {
+		d.Await("the topic "+marker, func(ctx context.Context) error {
+			_, err := kafka.TopicMetadata(ctx, cluster.AtVersion(cluster.Address(n.Address()), 9), marker)
+			return err
+		})
 	}
+}
+
+func (d *deployment) running() []*kafka.Node {
+	return slices.DeleteFunc(d.Brokers(), func(n *kafka.Node) bool { return !n.Running() })
 }
 
 // follow runs init and serve, pastes the missing ACLs once, and verifies the gateway.
@@ -298,8 +300,8 @@ func (d *deployment) follow(lines []string) verifiedGateway {
 
 	d.WantExit(0, lines[2])
 	report := d.verify(lines[2])
-	if len(report.Nodes) != 3 || report.Partitions.States["partly_uploaded"] != 1 {
-		d.T.Errorf("got %+v, want three nodes and a partition with uploads", report)
+	if len(report.Nodes) != len(d.running()) || report.Partitions.States["partly_uploaded"] != 1 {
+		d.T.Errorf("got %+v, want all nodes and a partition with uploads", report)
 	}
 	return report
 }

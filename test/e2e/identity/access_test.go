@@ -70,7 +70,6 @@ const accessPassword = "secret"
 // gives every client what the broker gives it, or does not start. Then the choice that its message names must work.
 func TestKafkaDecidesAccess(t *testing.T) {
 	stand.Tier(t, stand.Release)
-	t.Setenv("TIERGATE_PASSWORD", accessPassword)
 	a := newAccess(t)
 	for _, w := range ways() {
 		t.Run(w.name, func(t *testing.T) {
@@ -254,9 +253,9 @@ func (a *access) withFile(t *testing.T, w way, direct map[string]string, file se
 		}
 	}
 	if w.certificate {
-		file["upstream"].(settings)["tls"].(settings)["client_identity"] = settings{
+		file["upstream"].(settings)["tls"] = settings{"client_identity": settings{
 			"allowed_subjects": []string{"CN=*"}, "issuer": settings{"cert_file": "issuer.pem"},
-		}
+		}}
 		listener["tls"] = settings{"cert_file": "server.pem", "client_ca_file": "ca.pem"}
 	} else if exposed {
 		listener["tls"] = settings{"cert_file": "server.pem"}

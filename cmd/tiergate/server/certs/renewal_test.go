@@ -131,3 +131,38 @@ func TestHeldRenewalIsLoadedLater(t *testing.T) {
 		}
 	}
 }
+
+// The key store that command_config names is renewed like cert_file. One that is added later is not used, because
+// nobody has chosen to lend it to clients.
+func TestRenewalWithCommandConfig(t *testing.T) {
+	const overTLS, keyStore = "security.protocol=SSL\n", "ssl.keystore.location=own.pem\n"
+	sent := func(b *bed) string {
+		b.poll()
+		choose := b.Broker("")("kafka-0").GetClientCertificate
+		if choose == nil {
+			return "none"
+		}
+		pair, err := choose(&tls.CertificateRequestInfo{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return pair.Leaf.Subject.CommonName
+	}
+	own := func(name string) []byte { return ofNewCA(t, leaf(name, 5, 30)).Keystore() }
+
+	shared := newBed(t, "  command_config: p\n  tls: {share_identity: true}\n", "", map[string][]byte{"p": []byte(overTLS + keyStore), "own.pem": own("old")})
+	shared.write("own.pem", own("new"))
+	if got := sent(shared); got != "new" {
+		t.Errorf("after a renewal, brokers get the certificate %s, want the new one", got)
+	}
+	shared.write("p", []byte(overTLS))
+	if got := sent(shared); got != "new" {
+		t.Errorf("without a key store, brokers get the certificate %s, want the previous one", got)
+	}
+
+	anonymous := newBed(t, "  command_config: p\n", "", map[string][]byte{"p": []byte(overTLS), "own.pem": own("added")})
+	anonymous.write("p", []byte(overTLS+keyStore))
+	if got := sent(anonymous); got != "none" {
+		t.Errorf("brokers get the certificate %s, want none", got)
+	}
+}
