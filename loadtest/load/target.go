@@ -383,7 +383,8 @@ func (t *target) openTiergate(ctx context.Context, binary string) error {
 		return err
 	}
 	upstream := fmt.Sprintf("upstream:\n  bootstrap_servers: [%s]\n%s%slisteners:\n  - name: clients\n",
-		output.Join(t.brokers(), ", ", strconv.Quote), loginconfig.ConnectToKeys(t.cluster.spec.connectTo), t.cluster.spec.sharing.Apply(t.cluster.spec.login, as))
+		output.Join(t.brokers(), ", ", strconv.Quote), loginconfig.ConnectToKeys(t.cluster.spec.connectTo),
+		loginconfig.AddToTLS(as, t.cluster.spec.sharing.Choice(t.cluster.spec.login)))
 	o := gate.Options{Binary: binary, Folder: t.folder, Control: true, Log: outputLog, Env: env}
 	if t.spec.Threads > 0 {
 		o.Env = append(o.Env, fmt.Sprintf("GOMAXPROCS=%d", t.spec.Threads))
