@@ -110,8 +110,8 @@ replica-cost: build ## acks=all with tiergate and HAProxy between two brokers; B
 monitor-cost: build ## what a broker with 1,000 partitions and its producer feel of the monitor; fails above its bounds; 12 minutes
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -timeout 1h -run '^$$' -v -bench MonitorCost -benchtime 3x ./test/e2e/scale
 
-command-cost: build ## time and memory of each command and page, with 100 to 100,000 partitions; prints a table; 3 minutes
-	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -run '^$$' -v -bench CommandCost -benchtime 1x ./test/e2e/scale
+command-cost: build ## time and memory of each command and page, with 100 to 100,000 partitions; prints a table; 2.5 minutes; ARGS may be -topics=100000
+	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -timeout 1h -run '^$$' -v -bench CommandCost -benchtime 1x ./test/e2e/scale -args $(ARGS)
 
 connection-cost: build ## CPU time of a new connection and of a TLS handshake; 2 minutes; BASELINE may name another tiergate binary
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -run '^$$' -bench . -benchtime 11x ./test/e2e/connections -args -baseline '$(BASELINE)'

@@ -10,6 +10,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -31,7 +32,7 @@ import (
 
 const (
 	// stepLimit ends a command that hangs.
-	stepLimit = time.Minute
+	stepLimit = 3 * time.Minute
 	// sampleEvery is the least time between two readings of a command's peak memory. A hundredth of its age is added.
 	sampleEvery = 2 * time.Millisecond
 	// roundEvery is the time between two looks at whether the monitor's first round has ended.
@@ -45,6 +46,8 @@ monitor: {series: topic, overdue_after: %s}
 `
 )
 
+var manyTopics = flag.Int("topics", 20_000, "the topics of one partition for BenchmarkCommandCost; 100000 take about 3 minutes more")
+
 // BenchmarkCommandCost runs each command and loads each page once for each cluster, and prints a table of the wall time, and
 // of tiergate's CPU time and peak memory. The wall time includes the work of the brokers, which share the machine.
 func BenchmarkCommandCost(b *testing.B) {
@@ -55,7 +58,7 @@ func BenchmarkCommandCost(b *testing.B) {
 	}{
 		{"small", "Simulated: 100 partitions", shape{brokers: 6, topics: 10, partitionsEach: 10, nameLength: 10}},
 		{"one-topic", "Simulated: 100,000 in one topic with a long name, 300 brokers", shape{brokers: 300, topics: 1, partitionsEach: 100_000, nameLength: 249}},
-		{"many-topics", "Simulated: 100,000 topics, 200 brokers", shape{brokers: 200, topics: 100_000, partitionsEach: 1, nameLength: 20}},
+		{"many-topics", "Simulated: " + output.Grouped(*manyTopics) + " topics, 200 brokers", shape{brokers: 200, topics: *manyTopics, partitionsEach: 1, nameLength: 20}},
 	} {
 		b.Run(c.name, func(b *testing.B) { table.addColumn(b, c.heading, c.simulate(b)) })
 	}
