@@ -150,7 +150,7 @@ func (t *Target) atBrokersAddress() bool {
 
 // relays reports whether the target is a layer 4 proxy that the run starts.
 func (t *Target) relays() bool {
-	return t.Kind == TargetHAProxy || t.Kind == TargetNginx || t.Kind == TargetCopy
+	return t.Kind == TargetHAProxy || t.Kind == TargetNginx || t.Kind == TargetCopy || t.Kind == TargetRelay
 }
 
 // open starts the target in front of the brokers of c.
@@ -192,6 +192,9 @@ func (t *target) open(ctx context.Context, c *cluster, binary string) error {
 		if t.spec.Splice {
 			t.text = fmt.Sprintf("TCP mode, with splice in both directions and buffers of 64 KiB, %d threads", t.threads())
 		}
+	case TargetRelay:
+		t.bootstrap, t.launch = t.advertised(), t.startRelays
+		t.text = "a bare relay in Go: epoll and splice, 1 thread"
 	}
 	if err == nil && c.server == nil { // With a cluster of frames, each phase starts the target itself.
 		err = t.start(ctx)

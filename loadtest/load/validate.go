@@ -110,7 +110,7 @@ func (v *validator) clusterFaults(path string, c *Cluster) {
 }
 
 func (v *validator) targetFaults(path string, t *Target) {
-	v.need(rule{path + ".kind", t.Kind != "", "direct, tiergate, haproxy, nginx, copy or external"})
+	v.need(rule{path + ".kind", t.Kind != "", "direct, tiergate, haproxy, nginx, copy, relay or external"})
 	if t.Kind != "" {
 		v.name(path+".name", t.Name) // the default is the kind
 	}

@@ -123,6 +123,7 @@ const (
 	TargetHAProxy  TargetKind = "haproxy"
 	TargetNginx    TargetKind = "nginx"
 	TargetCopy     TargetKind = "copy"
+	TargetRelay    TargetKind = "relay"
 	TargetExternal TargetKind = "external"
 )
 

@@ -93,6 +93,8 @@ const (
 	TargetNginx   TargetKind = "nginx"
 	// TargetCopy: a pair of io.Copy in Go for each connection.
 	TargetCopy TargetKind = "copy"
+	// TargetRelay: a bare relay in Go that only splices.
+	TargetRelay TargetKind = "relay"
 	// TargetExternal: a server at an address that the user gave.
 	TargetExternal TargetKind = "external"
 )

@@ -24,11 +24,13 @@ const (
 	Nginx   = "nginx"
 	// Copy is a pair of io.Copy in Go for each connection.
 	Copy = "copy"
+	// Splice is a bare relay in Go, with one thread and without TLS.
+	Splice = "relay"
 )
 
 // Relay is a layer 4 proxy between two addresses.
 type Relay struct {
-	// Program is HAProxy, Nginx or Copy.
+	// Program is HAProxy, Nginx, Copy or Splice.
 	Program string
 	// Listen and Broker are host:port.
 	Listen, Broker string
@@ -103,6 +105,11 @@ func (r Relay) command() (*exec.Cmd, error) {
 		return r.haproxy()
 	case Nginx:
 		return r.nginx()
+	case Splice:
+		if r.Work.Certificate != "" {
+			return nil, errors.New("the bare relay has no TLS")
+		}
+		return raw.Splice{Listen: r.Listen, Broker: r.Broker}.Command()
 	}
 	cmd, err := raw.Copy{Listen: r.Listen, Broker: r.Broker, Certificate: r.Work.Certificate}.Command()
 	if err == nil {

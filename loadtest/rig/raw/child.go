@@ -16,11 +16,11 @@ import (
 	"tiergate/loadtest/rig/kafka"
 )
 
-// role is the environment variable that makes Main a child process: "server", or "copy" with the
-// arguments of Copy.
+// role is the environment variable that makes Main a child process: "server", or "copy" or "splice" with the
+// arguments of Copy or Splice.
 const role = "TIERGATE_LOADTEST_ROLE"
 
-// Main must be called first in main, and in TestMain of tests that start a server or a Copy: these
+// Main must be called first in main, and in TestMain of tests that start a server, a Copy or a Splice: these
 // are child processes of the same program. It does not return in such a child.
 func Main() {
 	args := strings.Fields(os.Getenv(role))
@@ -35,6 +35,8 @@ func Main() {
 		err = serve(ctx)
 	case args[0] == "copy" && len(args) >= 3:
 		err = Copy{Listen: args[1], Broker: args[2], Certificate: strings.Join(args[3:], " ")}.serve(ctx)
+	case args[0] == "splice" && len(args) == 3:
+		err = Splice{Listen: args[1], Broker: args[2]}.serve(ctx)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, strings.Join(args, " ")+":", err)

@@ -37,3 +37,5 @@ func (*Generator) Missing() int64 { return 0 }
 func (*Generator) Close() {}
 
 func serve(context.Context) error { return errLinuxOnly }
+
+func (Splice) serve(context.Context) error { return errors.ErrUnsupported }
