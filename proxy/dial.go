@@ -88,11 +88,16 @@ func (d *dialing) start(s *session) {
 			s.departure.presence = clientPresent
 		}
 		s.turn = mine
+		mine.noteRequest()
 		d.adopt(s, link, err)
-		if !s.expectsQuickResponse() {
-			s.turn.release()
-			s.turn = nil
+		if s.expectsQuickResponse() {
+			return
 		}
+		if s.state == stateOpen {
+			mine.pass()
+		}
+		mine.release()
+		s.turn = nil
 	})
 }
 

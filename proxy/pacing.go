@@ -22,9 +22,15 @@ import (
 //
 // The window grows while acknowledgements stay quick. But on a busy machine, the first ones are slow too, and a full queue
 // then looks no slower. So the window also shrinks if a connection is overtaken before its TCP handshake has ended.
+//
+// On a busy proxy, acknowledgements are slow because a connection waits for the loop, and no queue forms at the broker.
+// The broker's kernel completes the TCP handshake whether or not the broker accepts. So if the acknowledgement takes no
+// longer than the connection took until its first request, the window grows up to lagWindow.
 const (
 	// minWindow leaves room in the accept queue for a broker's bootstrap and node ports, and for other clients.
 	minWindow = 16
+	// lagWindow just fits into the accept queue. The proxy's own delay can hide a queue, so it justifies no more.
+	lagWindow = 48
 	// windowStep is what a quick acknowledgement adds to a full window. A broker that is only far away gets eight times
 	// as many connections with each round trip.
 	windowStep = 7
@@ -66,10 +72,13 @@ type window struct {
 	expiry *time.Timer
 }
 
-// turn is a connection's place in a window. Its methods may be called on nil, by any goroutine, and more than once.
+// turn is a connection's place in a window. Its methods may be called on nil, and more than once. Any goroutine may call
+// release.
 type turn struct {
 	window *window
 	began  time.Time
+	// requested is when the broker got the first bytes that it must acknowledge. Only the turn's session uses it.
+	requested time.Time
 	// probe is set if the connection measures the base. ended is set once its session has reported the result.
 	probe, ended bool
 	// connected is set once the TCP handshake has ended.
@@ -161,7 +170,22 @@ func (w *window) leave(began time.Time) time.Time {
 func (t *turn) noteConnected() {
 	if t != nil {
 		t.connected.Store(true)
+		t.noteRequest()
 	}
+}
+
+// noteRequest reports that the broker gets its first bytes now.
+func (t *turn) noteRequest() {
+	if t != nil {
+		t.requested = time.Now()
+	}
+}
+
+// lagged reports whether the proxy's own delay explains an acknowledgement that has taken this long. A connection whose
+// SYN was repeated does not count.
+func (t *turn) lagged(took time.Duration) bool {
+	own := t.requested.Sub(t.began)
+	return took <= 2*own && own < turnLifetime
 }
 
 // acknowledge reports that the broker has accepted the connection, and so all earlier ones too.
@@ -172,13 +196,29 @@ func (t *turn) acknowledge() {
 		if t.probe {
 			w.base = 0
 		}
-		w.grow(took)
+		lagged := t.lagged(took)
+		if quick := w.grow(took); lagged && !quick && w.size < lagWindow {
+			w.widen(1)
+		}
 		if i < 0 {
 			return // A connection that was overtaken has not waited in the accept queue.
 		}
-		w.shrink(took)
+		if !lagged {
+			w.shrink(took)
+		}
 		w.backOff(w.sent[:i])
 		w.free(0, i+1)
+	})
+}
+
+// pass ends the turn of an open connection that gets no quick acknowledgement. Only the proxy's own delay limits such
+// connections, so the window grows.
+func (t *turn) pass() {
+	t.end(func(w *window, i int) {
+		if i >= 0 {
+			w.widen(1)
+			w.free(i, i+1)
+		}
 	})
 }
 
@@ -205,10 +245,10 @@ func (t *turn) end(report func(w *window, i int)) {
 	}
 }
 
-// grow updates the base, and enlarges the window if an acknowledgement shows no sign of a queue.
-func (w *window) grow(took time.Duration) {
+// grow reports whether an acknowledgement shows no sign of a queue. If so, it updates the base, and enlarges the window.
+func (w *window) grow(took time.Duration) (quick bool) {
 	if took > w.base*5/4 && w.base != 0 {
-		return
+		return false
 	}
 	if took < w.base/2 {
 		w.resize(minWindow) // The window has grown by a base that included a queue or a pause.
@@ -217,12 +257,18 @@ func (w *window) grow(took time.Duration) {
 		w.base = took
 	}
 	w.confirmed = w.heard
-	switch {
-	case w.waiting == 0:
-	case w.overflowed:
-		w.resize(w.size + 1)
-	default:
-		w.resize(w.size + windowStep)
+	if w.overflowed {
+		w.widen(1)
+	} else {
+		w.widen(windowStep)
+	}
+	return true
+}
+
+// widen adds places to a window for which sessions wait.
+func (w *window) widen(places int) {
+	if w.waiting > 0 {
+		w.resize(w.size + places)
 	}
 }
 

@@ -20,6 +20,10 @@ type pacedBroker struct {
 	latency     func(n int) time.Duration
 	// backlog limits the accept queue, unless it is 0.
 	backlog int
+	// lag is how long the nth connection waits for a busy loop before its request, and again before its response is read.
+	// It may be nil. If oneWay is set, the first request gets no response.
+	lag    func(n int) time.Duration
+	oneWay bool
 
 	mu sync.Mutex
 	// free is when the accept queue will be empty. longest is its greatest length.
@@ -59,7 +63,18 @@ func (b *pacedBroker) visit(ctx context.Context, client netip.Addr) bool {
 	b.longest = max(b.longest, int(queued/b.acceptEvery))
 	b.dials++
 	took := queued + b.latency(b.dials)
+	n := b.dials
 	b.mu.Unlock()
+
+	if b.lag != nil {
+		time.Sleep(b.lag(n)) //nolint:forbidigo // The loop is busy.
+		mine.noteRequest()
+		took = max(took-b.lag(n), b.lag(n))
+	}
+	if b.oneWay {
+		mine.pass()
+		return true
+	}
 
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
@@ -138,6 +153,36 @@ func TestBurstIsPacedAfterSlowFirstResponses(t *testing.T) {
 				t.Logf("%v, %d connections found the queue full", took, b.dropped)
 				if b.dropped > clients/5 {
 					t.Errorf("want at most %d", clients/5)
+				}
+			})
+		})
+	}
+}
+
+// The clients that are served first keep the proxy busy, so later connections wait for its loop.
+func TestOwnLagIsNoQueueAtTheBroker(t *testing.T) {
+	const ms = time.Millisecond
+	for name, tc := range map[string]struct {
+		acceptEvery time.Duration
+		oneWay      bool
+		// The others are upper bounds. With a window of minWindow, the burst would take 1.2 s, or 0.6 s without responses.
+		took  time.Duration
+		queue int
+	}{
+		"a fast broker":  {time.Microsecond, false, 450 * ms, 50},
+		"no responses":   {time.Microsecond, true, 100 * ms, 1000},
+		"a slow broker":  {2 * ms, false, 2100 * ms, 50},
+		"a usual broker": {ms / 2, false, 600 * ms, 50},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b := &pacedBroker{acceptEvery: tc.acceptEvery, latency: always(0), oneWay: tc.oneWay, lag: func(n int) time.Duration {
+					return min(time.Duration(n)*ms/4, 10*ms)
+				}}
+				took := b.burst(t, 1000, time.Minute)
+				t.Logf("%v, a queue of %d", took, b.longest)
+				if took > tc.took || b.longest > tc.queue {
+					t.Errorf("want at most %v, and a queue of %d", tc.took, tc.queue)
 				}
 			})
 		})
