@@ -224,9 +224,11 @@ func TestSilentClientsOnTLSPort(t *testing.T) {
 	_, _ = begun.Write(clientHello)
 	_ = ending(t, silent)
 	_ = ending(t, begun)
-	await(t, "two refusals", func() bool {
-		return testutil.ToFloat64(strict.metrics.refused.WithLabelValues(refusalHandshake)) == 2
-	})
+	refused := strict.metrics.refused.WithLabelValues(refusalHandshake)
+	await(t, "two refusals", func() bool { return testutil.ToFloat64(refused) >= 2 })
+	if got := testutil.ToFloat64(refused); got != 2 {
+		t.Errorf("%v refusals, want 2: %q", got, j.with("WARN"))
+	}
 }
 
 // Close does not wait for clients that say nothing before TLS or a PROXY protocol header,
