@@ -52,14 +52,18 @@ type bufferCalls struct {
 	// trims counts the calls of LimitReceiveBuffer, and bufferRoom is their result.
 	trims, bufferRoom int
 	unsentLimits      []int
+	// spare is what the last call has allowed beyond the limit.
+	spare  int
+	server *Server
 }
 
 // newBufferCalls opens a session whose client takes room bytes.
 func newBufferCalls(t *testing.T, limit, room int) *bufferCalls {
 	f, s, client, broker := oneSession(t, room, func(o *Options) { o.MaxSocketBufferBytes = limit })
-	calls := &bufferCalls{system: f, client: client, broker: broker}
-	s.sys.LimitReceiveBuffer = func(_, bytes int) int {
+	calls := &bufferCalls{system: f, client: client, broker: broker, server: s}
+	s.sys.LimitReceiveBuffer = func(_, bytes, spare int) int {
 		calls.trims++
+		calls.spare = spare
 		if bytes != limit {
 			t.Errorf("a buffer was trimmed to %d bytes, want %d", bytes, limit)
 		}
@@ -84,20 +88,34 @@ func TestBuffersAreLimitedAsBytesPass(t *testing.T) {
 	calls := newBufferCalls(t, limit, 4<<20)
 	for id, step := range []struct {
 		size, mostTrims int
-		unsentLimits    []int
+		// The last limit of unsent bytes lies between these. It depends on the sizes of the reads.
+		least, most int
 	}{
-		{bufferCheckBytes / 2, 0, nil},
-		{limit, 4, []int{limit / 64}},
-		{2 * limit, 12, []int{limit / 64, limit / 2}},
+		{bufferCheckBytes / 2, 0, 0, 0},
+		{limit, 4, limit / 16, limit / 4},
+		{2 * limit, 12, limit / 2, limit / 2},
+		{4 * limit, 28, limit / 2, limit / 2},
 	} {
 		before := calls.trims
 		calls.fetch(t, int32(id), step.size)
 		if calls.trims > step.mostTrims || step.mostTrims > 0 && calls.trims == before {
 			t.Errorf("response %d: %d trims, want more than %d and at most %d", id, calls.trims, before, step.mostTrims)
 		}
-		if !slices.Equal(calls.unsentLimits, step.unsentLimits) {
-			t.Errorf("response %d: the limits of unsent bytes were %v, want %v", id, calls.unsentLimits, step.unsentLimits)
+		if last := slices.Max(append(calls.unsentLimits, 0)); last < step.least || last > step.most {
+			t.Errorf("response %d: the limits of unsent bytes were %v, want the last from %d to %d", id, calls.unsentLimits, step.least, step.most)
 		}
+	}
+	if !slices.IsSorted(calls.unsentLimits) || len(calls.unsentLimits) > 6 {
+		t.Errorf("the limits of unsent bytes were %v, want each of them once, in growing order", calls.unsentLimits)
+	}
+}
+
+func TestPeerThatTakesLittleGetsTheFirstShare(t *testing.T) {
+	const limit = 8 << 20
+	calls := newBufferCalls(t, limit, 4<<20)
+	calls.fetch(t, 0, 2*bufferCheckBytes)
+	if want := []int{limit / 64}; !slices.Equal(calls.unsentLimits, want) {
+		t.Errorf("the limits of unsent bytes were %v, want %v", calls.unsentLimits, want)
 	}
 }
 
@@ -128,6 +146,39 @@ func TestBufferIsTrimmedBeforeAPause(t *testing.T) {
 	calls.system.trickle(calls.broker, response(2, make([]byte, 8192)...)) // The client has no room for it.
 	if calls.trims != 2 {
 		t.Errorf("%d trims, want one after %d bytes, and one after the last read", calls.trims, bufferCheckBytes)
+	}
+}
+
+func TestBusyFlowsShareAReserve(t *testing.T) {
+	const limit, reserve, own = 1 << 20, reserveFactor << 20, 3 << 20
+	calls := newBufferCalls(t, limit, 4<<20)
+	calls.bufferRoom = -own
+	excess := &calls.server.excessBuffers
+	flow := &only(calls.server.loops[0]).responses
+	for id, step := range []struct {
+		name        string
+		others      int64
+		ticks, want int
+	}{
+		{"alone", 0, 0, reserve},
+		{"beside others", reserve - limit, 0, limit},
+		{"when others have taken all", reserve + limit, 0, 0},
+		{"after a busy second", 0, 1, reserve},
+		{"after a quiet second", 0, 2, 0},
+		{"busy again", 0, 1, reserve},
+	} {
+		for range step.ticks {
+			flow.tickBuffers()
+		}
+		excess.Add(step.others)
+		calls.fetch(t, int32(id), 2*limit)
+		if taken := excess.Add(-step.others); calls.spare != step.want || taken != own {
+			t.Errorf("%s: %d bytes are spare and %d taken, want %d and %d", step.name, calls.spare, taken, step.want, own)
+		}
+	}
+	flow.session.end(reasonShutdown, nil)
+	if got := excess.Load(); got != 0 {
+		t.Errorf("%d bytes are taken after the session's end, want 0", got)
 	}
 }
 

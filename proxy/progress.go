@@ -147,6 +147,8 @@ func (s *session) tick() {
 	s.requests.frame.slow = true
 	s.responses.frame.slow = true
 	s.forgetCost()
+	s.requests.tickBuffers()
+	s.responses.tickBuffers()
 	if s.state == stateDialing && s.departure.endIfOverdue(s, s.loop.now) {
 		return
 	}

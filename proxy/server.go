@@ -53,8 +53,10 @@ type Server struct {
 	// moving is locked while sessions are between loops, and by whoever must find all of them.
 	moving sync.Mutex
 	// pace spreads accepted connections.
-	pace    *rate.Limiter
-	account account
+	pace *rate.Limiter
+	// excessBuffers is by how many bytes all receive buffers together exceed their limit: see buffers.go.
+	excessBuffers atomic.Int64
+	account       account
 	// heavy holds a token for each large frame that is worked on off the loops.
 	heavy   chan struct{}
 	pending *pending

@@ -252,6 +252,8 @@ func (s *session) end(why reason, err error) {
 	s.loop.server.admission.leave(s.peer)
 	s.loop.server.account.add(-s.memory.buffered)
 	s.memory.buffered = 0
+	s.requests.setExcess(0)
+	s.responses.setExcess(0)
 	s.count.sessions.Dec()
 	s.loop.server.metrics.release(s.count)
 	s.loop.count.reasons[why]++

@@ -15,7 +15,7 @@ import (
 func (s *System) addBuffers() {
 	s.LimitUnsent = func(fd, bytes int) { _ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, bytes) }
 	settable := largestSettableBuffer()
-	s.LimitReceiveBuffer = func(fd, limit int) int { return limitReceiveBuffer(fd, limit, settable) }
+	s.LimitReceiveBuffer = func(fd, limit, spare int) int { return limitReceiveBuffer(fd, limit, spare, settable) }
 }
 
 // largestSettableBuffer returns the largest size that setReceiveBuffer can give, which is twice
@@ -62,7 +62,7 @@ func setReceiveBuffer(fd, size int) error {
 
 // limitReceiveBuffer is System.LimitReceiveBuffer. settable is the result of largestSettableBuffer. With a limit above
 // that, it does nothing, and net.ipv4.tcp_rmem limits the buffer.
-func limitReceiveBuffer(fd, limit, settable int) (room int) {
+func limitReceiveBuffer(fd, limit, spare, settable int) (room int) {
 	if limit > settable {
 		return 0
 	}
@@ -70,21 +70,21 @@ func limitReceiveBuffer(fd, limit, settable int) (room int) {
 	if err != nil {
 		return 0
 	}
-	if size > tolerated(limit) {
-		trimReceiveBuffer(fd, size, limit, settable)
+	if size > tolerated(limit)+spare {
+		return min(0, tolerated(limit)-trimReceiveBuffer(fd, size, limit, settable))
 	}
-	return max(0, tolerated(limit)-size)
+	return tolerated(limit) - size
 }
 
 // tolerated is the largest buffer that is left alone. What the kernel adds after an overflow is small, and would come
 // back.
 func tolerated(limit int) int { return limit + limit/8 }
 
-// trimReceiveBuffer reduces a buffer of size bytes towards limit.
-func trimReceiveBuffer(fd, size, limit, settable int) {
+// trimReceiveBuffer reduces a buffer of size bytes towards limit, and returns its new size.
+func trimReceiveBuffer(fd, size, limit, settable int) int {
 	committed, err := committedMemory(fd)
 	if err != nil {
-		return
+		return size
 	}
 	needed := max(limit, committed)
 	if needed < size && needed <= settable {
@@ -98,6 +98,7 @@ func trimReceiveBuffer(fd, size, limit, settable int) {
 		window = limit / 2
 	}
 	_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_WINDOW_CLAMP, window)
+	return size
 }
 
 // committedMemory returns the bytes that a socket has queued, and those that its advertised window still

@@ -59,17 +59,19 @@ func socketOption(t *testing.T, fd, option int) int {
 func TestLimitReceiveBuffer(t *testing.T) {
 	const grown = 384 << 10
 	for _, test := range []struct {
-		name                        string
-		limit, settable, want, room int
+		name                               string
+		limit, spare, settable, want, room int
 	}{
-		{"above the limit", 256 << 10, grown, 256 << 10, 0},
-		{"slightly above the limit", 360 << 10, grown, grown, 21 << 10},
-		{"below the limit", 8 * grown, 8 * grown, grown, 8 * grown},
-		{"the kernel would set less than the limit", 256 << 10, 128 << 10, grown, 0},
+		{"above the limit", 256 << 10, 0, grown, 256 << 10, 0},
+		{"slightly above the limit", 360 << 10, 0, grown, grown, 21 << 10},
+		{"below the limit", 8 * grown, 0, 8 * grown, grown, 8 * grown},
+		{"the kernel would set less than the limit", 256 << 10, 0, 128 << 10, grown, 0},
+		{"within what is spare", 256 << 10, 96 << 10, grown, grown, -96 << 10},
+		{"beyond what is spare", 256 << 10, 95 << 10, grown, 256 << 10, 0},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			fd, _ := grownSocket(t, grown)
-			if room := limitReceiveBuffer(fd, test.limit, test.settable); room != test.room {
+			if room := limitReceiveBuffer(fd, test.limit, test.spare, test.settable); room != test.room {
 				t.Errorf("room for %d bytes, want %d", room, test.room)
 			}
 			if size := socketOption(t, fd, unix.SO_RCVBUF); size != test.want {
@@ -94,7 +96,7 @@ func TestTrimmingKeepsRoomForWhatWasReceived(t *testing.T) {
 			t.Fatal("the bytes did not arrive")
 		}
 	}
-	limitReceiveBuffer(fd, limit, grown)
+	limitReceiveBuffer(fd, limit, 0, grown)
 	if size := socketOption(t, fd, unix.SO_RCVBUF); size < sent || size >= grown {
 		t.Errorf("a buffer of %d bytes, want less than %d, with room for the %d in it", size, grown, sent)
 	}

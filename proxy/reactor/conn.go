@@ -218,14 +218,15 @@ func (c *Conn) SetLowWater(bytes int) error {
 	return os.NewSyscallError(call, err)
 }
 
-// LimitReceiveBuffer reduces the socket's receive buffer to about limit bytes, as far as that loses no packet.
-// The next read may let the kernel enlarge the buffer again. The result is how much it may grow before it must be
-// reduced, or 0 if that is unknown. It costs a system call.
-func (c *Conn) LimitReceiveBuffer(limit int) (room int) {
+// LimitReceiveBuffer reduces the socket's receive buffer to about limit bytes, as far as that loses no packet. It leaves
+// a buffer alone that exceeds the limit by at most spare bytes. The next read may let the kernel enlarge the buffer again.
+// The result is by how much the buffer is now below the limit, which is negative if it is above, and 0 if that is unknown.
+// It costs a system call.
+func (c *Conn) LimitReceiveBuffer(limit, spare int) (room int) {
 	if c.loop.sys.LimitReceiveBuffer == nil || c.ended {
 		return 0
 	}
-	return c.loop.sys.LimitReceiveBuffer(c.fd, limit)
+	return c.loop.sys.LimitReceiveBuffer(c.fd, limit, spare)
 }
 
 // LimitUnsent bounds how many bytes the socket queues beyond those that are in flight.

@@ -22,9 +22,8 @@ type System struct {
 	// LowWater sets SO_RCVLOWAT. If the socket already has that many bytes, the poller must report it. LowWater is nil
 	// on systems that do not guarantee this.
 	LowWater func(fd, bytes int) error
-	// LimitReceiveBuffer takes back what autotuning has added to a socket's receive buffer beyond limit bytes, and
-	// returns by how many bytes the buffer may still grow. It and LimitUnsent are nil on systems without them.
-	LimitReceiveBuffer func(fd, limit int) (room int)
+	// LimitReceiveBuffer is the call behind Conn.LimitReceiveBuffer. It and LimitUnsent are nil on systems without them.
+	LimitReceiveBuffer func(fd, limit, spare int) (room int)
 	// LimitUnsent sets TCP_NOTSENT_LOWAT.
 	LimitUnsent func(fd, bytes int)
 	// Unacknowledged returns how many bytes in a socket's send queue the peer has not acknowledged.
