@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"tiergate/proxy/reactor"
 	"tiergate/rewrite"
 )
 
@@ -94,7 +95,7 @@ func TestBuffersAreLimitedAsBytesPass(t *testing.T) {
 		{bufferCheckBytes / 2, 0, 0, 0},
 		{limit, 4, limit / 16, limit / 4},
 		{2 * limit, 12, limit / 2, limit / 2},
-		{4 * limit, 28, limit / 2, limit / 2},
+		{3 * limit, 24, limit / 2, limit / 2},
 	} {
 		before := calls.trims
 		calls.fetch(t, int32(id), step.size)
@@ -188,4 +189,37 @@ func TestNoLimitLeavesBuffersAlone(t *testing.T) {
 	if calls.trims != 0 || len(calls.unsentLimits) != 0 {
 		t.Errorf("%d trims and the limits %v, want none", calls.trims, calls.unsentLimits)
 	}
+}
+
+// A flow reads more than reactor.ReadSize only if its receiver has room, so a pause leaves no more in memory than before.
+func TestLongReadsNeedRoom(t *testing.T) {
+	const size, room = 1 << 20, 600 << 10
+	f, s, client, broker := oneSession(t, room, func(o *Options) { o.MaxPipes = -1 })
+	l := s.loops[0]
+	client.arrive(request(1, 11, 1))
+	f.round()
+	se := only(l)
+	s.sys.SendMemory = func(int) (int, int) { return int(se.client.Taken()), room }
+	var reads []int
+	receive := s.sys.Receive
+	s.sys.Receive = func(fd int, p []byte) (int, error) {
+		n, err := receive(fd, p)
+		if n > 0 {
+			reads = append(reads, n)
+		}
+		return n, err
+	}
+	sent := response(1, make([]byte, size)...)
+	broker.arrive(sent)
+	f.round()
+	const short, long = reactor.ReadSize, reactor.LongReadSize
+	if want := []int{short, long, short, short, short, short, short}; !slices.Equal(reads, want) || se.client.Unsent() > short {
+		t.Errorf("reads of %v bytes left %d unsent, want %v and at most %d", reads, se.client.Unsent(), want, short)
+	}
+	var got []byte
+	for range 10 {
+		got = append(got, client.read(size)...)
+		f.round()
+	}
+	compare(t, "what the client got", got, sent)
 }

@@ -288,14 +288,16 @@ func (f *flow) fill() ([]byte, error) {
 	if !f.from.CanRead() {
 		return nil, nil
 	}
-	size := reactor.ReadSize
+	end := min(n+reactor.ReadSize, bufferSize)
 	switch rest := f.streams(); {
+	case n == 0 && rest > reactor.ReadSize && f.to.Takes(reactor.LongReadSize):
+		end = int(min(rest, reactor.LongReadSize)) // These bytes are neither scanned nor kept.
 	case f.bulk && rest > 0:
-		size = int(min(rest, reactor.ReadSize)) // Read no further than the end of the large frame.
+		end = int(min(int64(n)+rest, int64(end))) // Read no further than the end of the large frame.
 	case f.bulk:
-		size = spliceReadSize // Read only the next frame's head, so that its body can be spliced.
+		end = min(n+spliceReadSize, end) // Read only the next frame's head, so that its body can be spliced.
 	}
-	m, err := f.from.Read(buf[n:min(n+size, len(buf))])
+	m, err := f.from.Read(buf[n:end])
 	if err != nil || m == 0 {
 		return nil, err
 	}

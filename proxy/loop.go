@@ -81,7 +81,7 @@ func newLoop(s *Server) (*loop, error) {
 	}
 	l := &loop{
 		server: s, reactor: reactor.NewLoop(poller, &s.sys.System, s.opts.Load().MaxPipes),
-		sessions: map[*session]struct{}{}, buf: make([]byte, bufferSize),
+		sessions: map[*session]struct{}{}, buf: make([]byte, max(bufferSize, reactor.LongReadSize)),
 		budget: pumpBudget, stride: pumpStride, now: s.sys.now(), watch: newStopwatch(s.made),
 		wake: make(chan struct{}, 1), stopped: make(chan struct{}, 1),
 	}

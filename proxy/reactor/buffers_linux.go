@@ -14,6 +14,7 @@ import (
 // addBuffers adds the calls that limit socket buffers.
 func (s *System) addBuffers() {
 	s.LimitUnsent = func(fd, bytes int) { _ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, bytes) }
+	s.SendMemory = sendMemory
 	settable := largestSettableBuffer()
 	s.LimitReceiveBuffer = func(fd, limit, spare int) int { return limitReceiveBuffer(fd, limit, spare, settable) }
 }
@@ -29,21 +30,29 @@ func largestSettableBuffer() int {
 	if setReceiveBuffer(fd, math.MaxInt32) != nil {
 		return 0
 	}
-	size, _ := receiveBufferSize(fd)
-	return size
+	info, _ := memoryOf(fd)
+	return int(info.receiveBuffer)
 }
 
-// receiveBufferSize returns SO_RCVBUF. A flow calls it about once for each MiB, and it never blocks, so it bypasses
-// Go's scheduler.
-func receiveBufferSize(fd int) (int, error) {
-	var size int32
-	length := uint32(unsafe.Sizeof(size))
-	_, _, errno := syscall.RawSyscall6(unix.SYS_GETSOCKOPT, uintptr(fd), unix.SOL_SOCKET, unix.SO_RCVBUF,
-		uintptr(unsafe.Pointer(&size)), uintptr(unsafe.Pointer(&length)), 0) //nolint:gosec // the kernel fills both
+// memoryInfo is the result of SO_MEMINFO, as far as it is needed.
+type memoryInfo struct{ received, receiveBuffer, _, sendBuffer, _, sendQueue uint32 }
+
+// memoryOf returns SO_MEMINFO. A flow calls it several times for each MiB, and it never blocks, so it bypasses Go's
+// scheduler.
+func memoryOf(fd int) (info memoryInfo, err error) {
+	length := uint32(unsafe.Sizeof(info))
+	_, _, errno := syscall.RawSyscall6(unix.SYS_GETSOCKOPT, uintptr(fd), unix.SOL_SOCKET, unix.SO_MEMINFO,
+		uintptr(unsafe.Pointer(&info)), uintptr(unsafe.Pointer(&length)), 0) //nolint:gosec // the kernel fills both
 	if errno != 0 {
-		return 0, errno
+		return memoryInfo{}, errno
 	}
-	return int(size), nil
+	return info, nil
+}
+
+// sendMemory is System.SendMemory.
+func sendMemory(fd int) (queued, size int) {
+	info, _ := memoryOf(fd)
+	return int(info.sendQueue), int(info.sendBuffer)
 }
 
 // setReceiveBuffer sets the size of a receive buffer, and leaves the kernel free to enlarge it.
@@ -66,10 +75,11 @@ func limitReceiveBuffer(fd, limit, spare, settable int) (room int) {
 	if limit > settable {
 		return 0
 	}
-	size, err := receiveBufferSize(fd)
+	info, err := memoryOf(fd)
 	if err != nil {
 		return 0
 	}
+	size := int(info.receiveBuffer)
 	if size > tolerated(limit)+spare {
 		return min(0, tolerated(limit)-trimReceiveBuffer(fd, size, limit, settable))
 	}
@@ -80,7 +90,7 @@ func limitReceiveBuffer(fd, limit, spare, settable int) (room int) {
 // back.
 func tolerated(limit int) int { return limit + limit/8 }
 
-// trimReceiveBuffer reduces a buffer of size bytes towards limit, and returns its new size.
+// trimReceiveBuffer reduces a buffer towards limit, and returns its new size.
 func trimReceiveBuffer(fd, size, limit, settable int) int {
 	committed, err := committedMemory(fd)
 	if err != nil {
@@ -104,7 +114,7 @@ func trimReceiveBuffer(fd, size, limit, settable int) int {
 // committedMemory returns the bytes that a socket has queued, and those that its advertised window still
 // allows the peer to send. Kernels before 6.2 do not report the window.
 func committedMemory(fd int) (int, error) {
-	queued, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_MEMINFO) // The first field is SK_MEMINFO_RMEM_ALLOC.
+	memory, err := memoryOf(fd)
 	if err != nil {
 		return 0, err
 	}
@@ -112,5 +122,5 @@ func committedMemory(fd int) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	return queued + int(info.Rcv_wnd), nil
+	return int(memory.received + info.Rcv_wnd), nil
 }

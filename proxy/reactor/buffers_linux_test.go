@@ -101,3 +101,25 @@ func TestTrimmingKeepsRoomForWhatWasReceived(t *testing.T) {
 		t.Errorf("a buffer of %d bytes, want less than %d, with room for the %d in it", size, grown, sent)
 	}
 }
+
+// The peer never reads. Whenever the socket is said to have room, it takes a whole long read.
+func TestTakes(t *testing.T) {
+	for _, unsentLimit := range []int{0, 1 << 20} {
+		fd, _ := grownSocket(t, 384<<10)
+		sys := Kernel()
+		var c Conn
+		c.Open(NewLoop(nil, &sys, 0), Socket{fd: fd}, nil)
+		c.LimitUnsent(unsentLimit)
+		writes := 0
+		for c.Takes(LongReadSize) {
+			c.Write(make([]byte, LongReadSize))
+			writes++
+			if c.HasUnsent() {
+				t.Fatalf("limit %d: write %d has left %d bytes", unsentLimit, writes, c.Unsent())
+			}
+		}
+		if writes == 0 {
+			t.Errorf("limit %d: an empty socket on loopback has no room", unsentLimit)
+		}
+	}
+}

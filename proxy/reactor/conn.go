@@ -39,6 +39,8 @@ type Conn struct {
 	unsent backlog
 	// piped is a pipe with bytes for this socket, or nil. Its bytes are sent before unsent.
 	piped *pipe
+	// unsentLimit is the argument of LimitUnsent, or 0.
+	unsentLimit int
 	// taken counts the bytes that the socket took.
 	taken uint64
 	// tls is nil on a plaintext connection.
@@ -233,7 +235,21 @@ func (c *Conn) LimitReceiveBuffer(limit, spare int) (room int) {
 func (c *Conn) LimitUnsent(bytes int) {
 	if c.loop.sys.LimitUnsent != nil && !c.shut {
 		c.loop.sys.LimitUnsent(c.fd, bytes)
+		c.unsentLimit = bytes
 	}
+}
+
+// Takes reports whether the socket is known to have room for n bytes. It costs a system call.
+func (c *Conn) Takes(n int) bool {
+	if c.loop.sys.SendMemory == nil || c.shut {
+		return false
+	}
+	queued, size := c.loop.sys.SendMemory(c.fd)
+	if c.unsentLimit > 0 {
+		size = min(size, c.unsentLimit)
+	}
+	// Packets and TLS records need more memory than their payload.
+	return queued+n+n/2 <= size
 }
 
 // watch sets the poller's interest. It takes the interest in reading from want, and adds an interest in writing if

@@ -8,9 +8,12 @@ import (
 	"sync/atomic"
 )
 
-// ReadSize is the maximum number of bytes that one read takes from a socket. Bulk transfers are as fast with 64 KiB as
-// with larger sizes, and the size bounds the memory of a stalled connection.
+// ReadSize is the usual number of bytes that one read takes from a socket. It bounds the memory of a stalled connection.
 const ReadSize = 64 << 10
+
+// LongReadSize is for bytes that their receiver will take at once: see Conn.Takes. With TLS, such reads and their writes
+// save a tenth of the CPU time.
+const LongReadSize = 4 * ReadSize
 
 // Loop is one goroutine, its poller and its connections. All methods but Post and Stop are for
 // the goroutine that calls Run.

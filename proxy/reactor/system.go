@@ -26,6 +26,9 @@ type System struct {
 	LimitReceiveBuffer func(fd, limit, spare int) (room int)
 	// LimitUnsent sets TCP_NOTSENT_LOWAT.
 	LimitUnsent func(fd, bytes int)
+	// SendMemory returns how much memory a socket's send queue uses, and how much it may use. Both are 0 if the call fails.
+	// It is nil on systems without it.
+	SendMemory func(fd int) (queued, size int)
 	// Unacknowledged returns how many bytes in a socket's send queue the peer has not acknowledged.
 	// A FIN counts as one. It returns 0 if the system does not say.
 	Unacknowledged func(fd int) int

@@ -158,7 +158,7 @@ func (c *Conn) encrypt(p []byte) []byte {
 }
 
 // maxCipherOut is the largest buffer for ciphertext that a loop keeps.
-const maxCipherOut = 256 << 10
+const maxCipherOut = 2 * sealedPiece
 
 // notifyClose sends close_notify once.
 func (c *Conn) notifyClose() {
@@ -174,7 +174,7 @@ func (c *Conn) notifyClose() {
 
 // sealedPiece is how much plaintext is encrypted at a time. If the socket does not take a whole piece, the rest of the
 // piece waits as records, and all later bytes wait as plaintext. So a large response is in memory only once.
-const sealedPiece = 64 << 10
+const sealedPiece = LongReadSize
 
 // writeSealed gives records to the socket, after those that wait.
 func (c *Conn) writeSealed(p []byte, send func(fd int, p []byte) (int, error)) {
