@@ -105,6 +105,8 @@ type Target struct {
 	Threads int `yaml:"threads" min:"0" for:"tiergate haproxy nginx copy"`
 	// Splice makes HAProxy splice in both directions in every phase. Which set-up is cheaper depends on the machine.
 	Splice bool `yaml:"splice" for:"haproxy"`
+	// Buffers makes HAProxy copy through buffers of 256 KiB in every phase, unless Splice is set.
+	Buffers bool `yaml:"buffers" for:"haproxy"`
 	// Metrics is the URL of an external target's Prometheus endpoint.
 	Metrics string `yaml:"metrics" for:"external"`
 	// gateway is set if the target is that of Options.Through.

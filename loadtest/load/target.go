@@ -189,6 +189,9 @@ func (t *target) open(ctx context.Context, c *cluster, binary string) error {
 			TargetHAProxy: "TCP mode, with splice or buffers as suits each phase, %d threads", TargetNginx: "stream, buffers of 128 KiB, %d workers",
 			TargetCopy: "a pair of io.Copy in Go for each connection, %d threads",
 		}[t.spec.Kind], t.threads())
+		if t.spec.Buffers {
+			t.text = fmt.Sprintf("TCP mode, with buffers of 256 KiB, %d threads", t.threads())
+		}
 		if t.spec.Splice {
 			t.text = fmt.Sprintf("TCP mode, with splice in both directions and buffers of 64 KiB, %d threads", t.threads())
 		}

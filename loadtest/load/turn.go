@@ -100,6 +100,10 @@ func (u *turn) setTarget(ctx context.Context) error {
 			work.Certificate = u.certificate
 		}
 	}
+	if t.spec.Buffers {
+		work.Small = false
+		work.Buffered = true
+	}
 	if !fresh && work == t.work {
 		return nil
 	}

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 
 name: bench
-about: Prepared frames through tiergate, HAProxy, nginx and io.Copy, without Kafka; CPU, memory and system calls of each.
+about: Prepared frames through tiergate, HAProxy, nginx and two bare relays, without Kafka; CPU, memory and system calls of each.
 
 clusters:
   - {name: frames, kind: frames}
@@ -14,6 +14,9 @@ targets:
   - {name: tiergate-64, kind: tiergate, threads: 64, baseline: tiergate}
   - {name: tiergate-untuned, kind: tiergate, config: {runtime: {scheduler_tuning: false}}, baseline: tiergate}
   - {name: haproxy, kind: haproxy, baseline: direct}
+  # Which of HAProxy's set-ups is cheapest depends on the machine and on the size of the frames.
+  - {name: haproxy-buffers, kind: haproxy, buffers: true, baseline: haproxy}
+  - {name: relay, kind: relay, baseline: direct}
   - {name: nginx, kind: nginx, baseline: direct}
   - {name: io.Copy, kind: copy, baseline: direct}
 
@@ -23,7 +26,7 @@ phases:
   # Rounds are many and short, because the speed of a shared machine changes within seconds.
   - name: bulk
     one_by_one: true
-    targets: [direct, tiergate, haproxy, nginx, io.Copy]
+    targets: [direct, tiergate, haproxy, haproxy-buffers, nginx, relay, io.Copy]
     rounds: 9
     counting: 6 # bounds compare these counts, and an interval needs six rounds
     warm_up: 150ms
@@ -54,7 +57,7 @@ phases:
   # is far from its limit. The rounds are longer, because each connection sends only ten requests a second.
   - name: paced
     one_by_one: true
-    targets: [direct, tiergate, haproxy]
+    targets: [direct, tiergate, haproxy, nginx]
     rounds: 11
     warm_up: 1s
     duration: 4s
@@ -71,7 +74,7 @@ phases:
       - {name: loops-5000, kind: frames, frame: 200, clients: 64, requests_in_flight: 1, rate: 5000}
   - name: tls
     one_by_one: true
-    targets: [tiergate, haproxy, io.Copy]
+    targets: [tiergate, haproxy, nginx, io.Copy]
     rounds: 9
     warm_up: 150ms
     duration: 400ms
@@ -101,12 +104,14 @@ phases:
 # or more. The bounds for small requests are tighter, and lie just beyond the measured confidence intervals.
 # CONTRIBUTING.md has the goals.
 bounds:
-  - {text: 'bulk throughput', target: tiergate, figure: throughput, by: ratio, best_of: [haproxy, nginx], at_least: 0.7,
+  - {text: 'bulk throughput', target: tiergate, figure: throughput, by: ratio, best_of: [haproxy, haproxy-buffers, nginx], at_least: 0.7,
      workloads: [down-1MiB-1, down-1MiB-16, up-1MiB-1, up-1MiB-16, down-64MiB-4, down-64KiB-16, up-64KiB-16]}
-  - {text: 'bulk CPU per GB', target: tiergate, figure: cpu_per_gb, by: ratio, best_of: [haproxy, nginx], at_most: 1.25,
+  - {text: 'bulk CPU per GB', target: tiergate, figure: cpu_per_gb, by: ratio, best_of: [haproxy, haproxy-buffers, nginx], at_most: 1.25,
      workloads: [down-1MiB-1, down-1MiB-16, up-1MiB-1, up-1MiB-16, down-64MiB-4]}
-  - {text: 'bulk CPU per GB', target: tiergate, figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 1.5,
+  - {text: 'bulk CPU per GB', target: tiergate, figure: cpu_per_gb, by: ratio, best_of: [haproxy, haproxy-buffers, nginx], at_most: 1.5,
      workloads: [down-64KiB-16, up-64KiB-16]}
+  - {text: 'bulk CPU per GB beside the bare relay', target: tiergate, figure: cpu_per_gb, by: ratio, against: relay, at_most: 1.4,
+     workloads: [down-1MiB-1, down-1MiB-16, up-1MiB-1, up-1MiB-16, down-64MiB-4]}
   - {text: 'CPU per GB of all three processes', target: tiergate, figure: cpu_of_all_per_gb, by: ratio, against: haproxy, at_most: 1.4,
      workloads: [down-64KiB-16, up-64KiB-16]}
   - {text: 'epoll waits per GB', target: tiergate, figure: epoll_waits, by: ratio, against: haproxy, at_most: 2.8,
@@ -121,14 +126,14 @@ bounds:
      workloads: [ping-64x1, ping-64x8, ping-1000x1, ping-1000x8]}
   - {text: 'CPU per request of an API', target: tiergate, figure: cpu_per_million, by: ratio, against: nginx, at_most: 1.3,
      workloads: [list-offsets-64x8, metadata-64x8]}
-  - {text: 'CPU per request at a fixed rate', target: tiergate, figure: cpu_per_million, by: ratio, against: haproxy, at_most: 1.2,
+  - {text: 'CPU per request at a fixed rate', target: tiergate, figure: cpu_per_million, by: ratio, best_of: [haproxy, nginx], at_most: 1.2,
      workloads: [paced-1000]}
   - {text: 'CPU per request with 64 loops', target: tiergate-64, figure: cpu_per_million, by: ratio, against: tiergate, at_most: 1.35,
      workloads: [loops-full, loops-5000]}
   # This bound only limits the harm. The scenario maximum-and-half requires a gain, with Java's producer.
   - {text: 'CPU per request with scheduler tuning', target: tiergate, figure: cpu_per_million, by: ratio, against: tiergate-untuned, at_most: 1.25,
      workloads: [loops-full, loops-5000]}
-  - {text: 'TLS bulk CPU per GB', target: tiergate, figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 1.35,
+  - {text: 'TLS bulk CPU per GB', target: tiergate, figure: cpu_per_gb, by: ratio, best_of: [haproxy, nginx], at_most: 1.35,
      workloads: [tls-down-1MiB-16, tls-up-1MiB-16]}
   - {text: 'memory per idle connection', target: tiergate, figure: rss_per_connection, by: value, at_most: 8192,
      workloads: [idle-1000, idle-9000]}
