@@ -495,10 +495,14 @@ limits:
   # bytes if all pipes are in use, under gVisor, and if a seccomp filter refuses splice or pipes.
   #max_pipes: 128
 
-  # The largest receive buffer of one socket. Raise it for links with a long round trip, up to 512MiB.
-  # 0 leaves the size to the kernel.
+  # Limits the receive buffer of a socket. All busy sockets together may exceed their limits by 16 times this
+  # value. Raise it for links with a long round trip, up to 512MiB. 0 leaves the size to the kernel.
   #
-  # Half as many bytes may be unsent.
+  # Half as many bytes may be unsent. Neither limit is strict: a receive buffer can be an eighth larger,
+  # and the unsent bytes about 64 KiB more. On a new connection, a value below the default may be exceeded
+  # several times over. A connection carries one receive buffer in each round trip, which by default is 80
+  # MiB/s over a link of 100 ms. The limit on received bytes needs Linux 5.14, and a net.core.rmem_max of at
+  # least half the value. Otherwise, the last number of net.ipv4.tcp_rmem is the limit.
   #max_socket_buffer_bytes: 8MiB
 
   # Limits the sessions of all clients (sessions, displaced). With 0, only ulimit -n limits them, at two file

@@ -99,10 +99,9 @@ profile-gain: build ## what the compiler's profile saves for -6, small requests 
 	bin/tiergate-loadtest run loadtest/profile-gain.yaml --out bin/profile-gain
 	bin/tiergate-loadtest run loadtest/profile-gain-frames.yaml --out bin/profile-gain-frames
 
-producer-cost: build ## CPU time for producers on a real broker, beside HAProxy and the tiergate binary BASELINE; OPTIONS go to the run
-	@[ -n '$(BASELINE)' ] || { echo 'set BASELINE to the tiergate binary to compare with'; exit 1; }
-	install -m 755 '$(BASELINE)' bin/baseline
-	bin/tiergate-loadtest run loadtest/producer-cost.yaml --out bin/producer-cost $(OPTIONS)
+producer-cost: export TMPDIR = /dev/shm
+producer-cost: $(BUILT) ## CPU time for 2, 20 and 200 fast producers, beside HAProxy and a bare relay; BASELINE may name another tiergate binary
+	$(call suites,release,buffers,-run TestCPUTimeOfProducers -args -rounds 15 -baseline '$(BASELINE)')
 
 replica-cost: build ## acks=all with tiergate and HAProxy between two brokers; BASELINE may name another tiergate binary
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -timeout 5h -run '^$$' -v -bench CostOfTheWay -benchtime 9x ./test/e2e/replicas -args -baseline '$(BASELINE)'

@@ -15,7 +15,8 @@
 // read a piece into the loop's only buffer, find the frames in it, and write it to the other side. Bytes that the
 // other side does not take at once are kept as unsent bytes. While a side has unsent bytes, the proxy reads nothing
 // more for it. The TCP window then closes and the sender waits. The stalls that flow.go lists have the same effect.
-// So a session's memory is limited to two reads, plus the collected part of one frame.
+// So a session's memory is limited to two reads, plus the collected part of one frame. A read is longer only if the
+// other side's socket has room for all of it.
 //
 //	          socket readable                      socket writable
 //	client ──► pump(requests): read ► scan ► write ──► broker
@@ -52,7 +53,7 @@
 //
 // A receive buffer is limited by shrinking it after a read, and its size is never locked (buffers.go). A locked buffer
 // drops packets when a full window needs more memory than the kernel estimated, and their sender could then resume a
-// whole pause late. The price is that the limit is not strict.
+// whole pause late. The price is that the limit is not strict. Busy flows may exceed it from a shared reserve.
 //
 // # Where the time goes
 //
@@ -61,8 +62,10 @@
 //   - Java's producer with its defaults sends small batches, and so wakes a proxy for almost every request and response.
 //   - Large frames stay in the kernel, as they do with HAProxy. With TLS, both proxies copy every byte, because neither
 //     uses the kernel's TLS.
-//   - Frames of 16 to 64 KiB can cost more than with HAProxy, because the header of each frame must be read. HAProxy
-//     forwards several frames at once.
+//   - On loopback, a stream of frames of 64 KiB is cheaper to copy in long reads than to splice, even for a bare relay.
+//     Peeking at their headers adds a tenth. They are spliced anyway, because a copy would have to be kept if its
+//     receiver paused.
+//   - Small requests spend four fifths of their time in system calls. The rest is spread over following each frame.
 //   - ListOffsets costs more than with nginx, because each such request is read to find the timestamp -6.
 //   - A request for -6 needs two or four lookups, which a broker serves one after the other.
 //

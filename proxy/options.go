@@ -154,7 +154,7 @@ type Options struct {
 	// and are copied if no pipe is left. A negative value means no pipes. Under gVisor, there are none either.
 	MaxPipes int
 	// MaxSocketBufferBytes limits the receive buffer of a socket, and limits its unsent bytes to half as much (Linux
-	// only). A negative value leaves the buffers to the kernel.
+	// only). Busy flows share a reserve beyond it: see buffers.go. A negative value leaves the buffers to the kernel.
 	MaxSocketBufferBytes int
 	// DialTimeout bounds the time to connect to a broker, for all of its addresses together.
 	DialTimeout time.Duration

@@ -68,6 +68,9 @@ func realBroker(t *testing.T) *broker {
 			"ssl.keystore.type":         "PEM",
 			"ssl.keystore.location":     b.keyStore,
 			"broker.session.timeout.ms": "600000", // The broker is not fenced after a freeze.
+			// The log may be in memory, so it is deleted soon.
+			"log.retention.check.interval.ms": "500",
+			"log.initial.task.delay.ms":       "100",
 		},
 	})
 	check(t, err)

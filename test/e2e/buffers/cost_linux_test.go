@@ -65,18 +65,69 @@ func TestMemoryOfPausedConsumers(t *testing.T) {
 	}
 }
 
-// cpuSeconds returns the CPU time of a process's threads.
-func cpuSeconds(pid int) (seconds float64) {
+// Hundreds of consumers keep up, and then pause at once. Together they may exceed the limit only by the reserve.
+func TestMemoryOfManyPausedConsumers(t *testing.T) {
+	stand.Tier(t, stand.Release)
+	// In MiB, a receive buffer may have 9/8 of the limit, and the unsent bytes half of it and some packets.
+	const consumers, limit, each, reserve = 200, 2, 3.5, 32
+	small := thisBuild()
+	small.limits = fmt.Sprintf("{max_socket_buffer_bytes: %dMiB, dial_timeout: 1m}", limit)
+	r := newRoute(t, realBroker(t), loopback, small)
+	clients := r.connect(t, consumers)
+	together(t, clients, func(c *client) error { return c.fetch(pausedFetch, 1) })
+	together(t, clients, func(c *client) error { return c.request(pausedFetch) })
+	r.awaitStopped(t, consumers)
+	held := r.memory(t)
+	t.Logf("%.0f MiB for %d consumers", held, consumers)
+	if most := consumers*each + reserve; held > most {
+		t.Errorf("want at most %.0f MiB", most)
+	}
+}
+
+// usage returns the CPU time of a process's threads, and how often they were given a core.
+func usage(pid int) (seconds, wakeUps float64) {
 	for _, thread := range must(filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid))) {
 		text, err := os.ReadFile(thread)
 		if err == nil { // A thread may have ended.
-			seconds += must(strconv.ParseFloat(strings.Fields(string(text))[0], 64)) / 1e9
+			fields := strings.Fields(string(text))
+			seconds += must(strconv.ParseFloat(fields[0], 64)) / 1e9
+			wakeUps += must(strconv.ParseFloat(fields[2], 64))
 		}
 	}
-	return seconds
+	return seconds, wakeUps
 }
 
-// Four consumers read responses as fast as they can. The proxies take turns, and each ratio compares two turns of one round.
+// compareCost lets the routes take turns that move gb each, and logs their cost beside that of the first route, which is
+// HAProxy's. Each ratio compares two turns of one round. A first round warms up.
+func compareCost(t *testing.T, routes []*route, rounds int, gb float64, turn func(*route)) {
+	for _, r := range routes {
+		turn(r)
+	}
+	cpu, wakeUps, rate := map[*route][]float64{}, map[*route][]float64{}, map[*route][]float64{}
+	for round := range rounds {
+		for i := range routes {
+			r := routes[(round+i)%len(routes)]
+			secondsBefore, wakeUpsBefore := usage(r.pid)
+			began := time.Now()
+			turn(r)
+			rate[r] = append(rate[r], gb/time.Since(began).Seconds())
+			secondsAfter, wakeUpsAfter := usage(r.pid)
+			cpu[r] = append(cpu[r], (secondsAfter-secondsBefore)/gb)
+			wakeUps[r] = append(wakeUps[r], (wakeUpsAfter-wakeUpsBefore)/gb)
+		}
+	}
+	for _, r := range routes {
+		t.Logf("%-20s %.3f s of CPU time per GB, %s times HAProxy's; %.0f wake-ups per GB; %.2f GB/s, %s times HAProxy's", r.target.name,
+			median(cpu[r]), ratio(cpu[r], cpu[routes[0]]), median(wakeUps[r]), median(rate[r]), ratio(rate[r], rate[routes[0]]))
+		// A stall costs no CPU time, so only the throughput shows it.
+		const leastShare = 0.8
+		if share := median(rate[r]) / median(rate[routes[0]]); r.target == thisBuild() && share < leastShare {
+			t.Errorf("tiergate has %.2f times HAProxy's throughput, want at least %.2f", share, leastShare)
+		}
+	}
+}
+
+// Four consumers read responses as fast as they can.
 func TestCPUTimeOfFetches(t *testing.T) {
 	stand.Tier(t, stand.Release)
 	const consumers, bytesOfEach = 4, 96 * mib
@@ -90,27 +141,8 @@ func TestCPUTimeOfFetches(t *testing.T) {
 			}
 			for _, r := range routes {
 				clients[r] = r.connectWith(t, consumers, autotuned)
-				turn(r)
 			}
-			cpu, rate := map[*route][]float64{}, map[*route][]float64{}
-			for round := range 3 * *rounds {
-				for i := range routes {
-					r := routes[(round+i)%len(routes)]
-					before, began := cpuSeconds(r.pid), time.Now()
-					turn(r)
-					rate[r] = append(rate[r], gb/time.Since(began).Seconds())
-					cpu[r] = append(cpu[r], (cpuSeconds(r.pid)-before)/gb)
-				}
-			}
-			for _, r := range routes {
-				t.Logf("%-20s %.3f s of CPU time per GB, %s times HAProxy's; %.2f GB/s, %s times HAProxy's",
-					r.target.name, median(cpu[r]), ratio(cpu[r], cpu[routes[0]]), median(rate[r]), ratio(rate[r], rate[routes[0]]))
-			}
-			// A stall costs no CPU time, so only the throughput shows it.
-			const leastShare = 0.8
-			if share := median(rate[routes[1]]) / median(rate[routes[0]]); share < leastShare {
-				t.Errorf("tiergate has %.2f times HAProxy's throughput, want at least %.2f", share, leastShare)
-			}
+			compareCost(t, routes, 3**rounds, gb, turn)
 		})
 	}
 }

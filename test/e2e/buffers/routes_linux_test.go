@@ -47,16 +47,19 @@ func (l link) String() string {
 // target is what stands between the clients and the broker.
 type target struct {
 	name string
-	// binary and limits are set for a tiergate, and haproxy is set for HAProxy.
+	// binary and limits are set for a tiergate, and relay is the program of another proxy.
 	binary, limits string
-	haproxy        *gate.Work
+	relay          string
+	work           gate.Work
 }
 
 var (
 	direct = target{name: "direct"}
 	// HAProxy needs the least CPU time if it splices, and the least socket memory if it copies, which is its default.
-	haproxySplicing = target{name: "HAProxy, splicing", haproxy: &gate.Work{}}
-	haproxyCopying  = target{name: "HAProxy, copying", haproxy: &gate.Work{Small: true}}
+	haproxySplicing     = target{name: "HAProxy, splicing", relay: gate.HAProxy}
+	haproxyCopying      = target{name: "HAProxy, copying", relay: gate.HAProxy, work: gate.Work{Small: true}}
+	haproxyForProducers = target{name: "HAProxy, splicing", relay: gate.HAProxy, work: gate.Work{Spliced: true}}
+	bareRelay           = target{name: "bare relay", relay: gate.Splice}
 )
 
 func thisBuild() target { return target{name: "tiergate", binary: stand.Binary(), limits: *limits} }
@@ -99,8 +102,8 @@ func newRoute(t *testing.T, b *broker, l link, through target) *route {
 		r.tls = &tls.Config{RootCAs: b.ca.Pool(), ServerName: home}
 	}
 	switch {
-	case through.haproxy != nil:
-		r.startHAProxy(t)
+	case through.relay != "":
+		r.startRelay(t)
 	case through.binary != "":
 		r.startTiergate(t, b)
 	}
@@ -137,14 +140,15 @@ func (r *route) inNamespace(t *testing.T, program string) string {
 	return path
 }
 
-// startHAProxy puts HAProxy in front of the route's address. It passes TLS through.
-func (r *route) startHAProxy(t *testing.T) {
+// startRelay puts HAProxy or the bare relay in front of the route's address. Both pass TLS through. Only HAProxy can run
+// in a namespace.
+func (r *route) startRelay(t *testing.T) {
 	check(t, gate.Missing(gate.HAProxy))
 	path := os.Getenv("PATH")
 	t.Setenv("PATH", filepath.Dir(r.inNamespace(t, must(exec.LookPath(gate.HAProxy))))+":"+path)
 	defer t.Setenv("PATH", path)
 	relay := gate.Relay{
-		Program: gate.HAProxy, Work: *r.target.haproxy, Threads: 2,
+		Program: r.target.relay, Work: r.target.work, Threads: 2,
 		Listen: r.freeAddress(), Broker: r.address, Folder: t.TempDir(), Stderr: os.Stderr,
 	}
 	process := must(relay.Start(t.Context()))
