@@ -213,7 +213,7 @@ func TestLongReadsNeedRoom(t *testing.T) {
 	broker.arrive(sent)
 	f.round()
 	const short, long = reactor.ReadSize, reactor.LongReadSize
-	if want := []int{short, long, short, short, short, short, short}; !slices.Equal(reads, want) || se.client.Unsent() > short {
+	if want := []int{short, long - short, short, short, 2 * short, short, short}; !slices.Equal(reads, want) || se.client.Unsent() > short {
 		t.Errorf("reads of %v bytes left %d unsent, want %v and at most %d", reads, se.client.Unsent(), want, short)
 	}
 	var got []byte

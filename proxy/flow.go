@@ -185,7 +185,7 @@ func (f *flow) pump(limit int) (moved int, err error) {
 		if begun {
 			continue
 		}
-		window, err := f.fill()
+		window, err := f.fill(limit - moved)
 		if err != nil && f.resetEarly(err) {
 			return moved, errBrokerReset
 		}
@@ -275,8 +275,9 @@ func (f *flow) blocked() bool {
 }
 
 // fill returns the bytes to scan next. These are the bytes that were carried over and, if more are needed, the bytes of
-// one read. The result points into the loop's buffer, and is empty if there is nothing to do.
-func (f *flow) fill() ([]byte, error) {
+// one read. The result points into the loop's buffer, and is empty if there is nothing to do. A long read takes at most
+// budget bytes.
+func (f *flow) fill(budget int) ([]byte, error) {
 	buf := f.session.loop.buf
 	n := copy(buf, f.carry)
 	if n > 0 && !f.starved {
@@ -289,9 +290,10 @@ func (f *flow) fill() ([]byte, error) {
 		return nil, nil
 	}
 	end := min(n+reactor.ReadSize, bufferSize)
-	switch rest := f.streams(); {
-	case n == 0 && rest > reactor.ReadSize && f.to.Takes(reactor.LongReadSize):
-		end = int(min(rest, reactor.LongReadSize)) // These bytes are neither scanned nor kept.
+	rest := f.streams()
+	switch long := int(min(rest, int64(budget), reactor.LongReadSize)); {
+	case n == 0 && long > reactor.ReadSize && f.to.Takes(long):
+		end = long // These bytes are neither scanned nor kept.
 	case f.bulk && rest > 0:
 		end = int(min(int64(n)+rest, int64(end))) // Read no further than the end of the large frame.
 	case f.bulk:
@@ -319,7 +321,7 @@ func (f *flow) readAhead() {
 	f.from.AssumeReadable()
 	f.starved = true
 	// After an error, the next call of fill reports the end.
-	if window, _ := f.fill(); len(window) > 0 {
+	if window, _ := f.fill(0); len(window) > 0 {
 		f.keep(window)
 	}
 	f.starved = false
