@@ -95,6 +95,12 @@ func (m *Nodes) Observe(nodes ...codec.Node) bool {
 	return changed
 }
 
+// Has reports whether the map already has all the information in nodes.
+func (m *Nodes) Has(nodes []codec.Node) bool {
+	s := m.state.Load()
+	return !slices.ContainsFunc(nodes, func(n codec.Node) bool { return !s.says(n) })
+}
+
 // CopyFrom replaces the map with a copy of other, including its counts of missed lists.
 func (m *Nodes) CopyFrom(other *Nodes) {
 	m.mu.Lock()

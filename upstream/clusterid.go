@@ -67,11 +67,13 @@ func (c *Cluster) ObserveBrokers(clusterID string, brokers []codec.Node) bool {
 // does not say which cluster it is from, so if it has another address for a known node, the service client decides.
 // What names no broker (node id -1, no host) is ignored. It never blocks: loops call it.
 func (c *Cluster) ObserveNodes(named ...codec.Node) {
-	if c.hasList() && slices.ContainsFunc(named, c.isElsewhere) {
+	switch {
+	case c.lostSince.Load() == nil && c.nodes.Has(named): // Almost every response ends here.
+	case c.hasList() && slices.ContainsFunc(named, c.isElsewhere):
 		c.suspect()
-		return
+	default:
+		c.learn(named)
 	}
-	c.learn(named)
 }
 
 // hasList reports whether the service client's last request for the broker list has succeeded.
