@@ -108,6 +108,11 @@ linters:
           list-mode: lax
           files: ["!$test", "${config-path}/cmd/tiergate/{server,inspect,shell}/**"]
           deny: [{pkg: tiergate/cmd/tiergate/broker/}]
+        # The oracle must not share a mistake with the proxy.
+        oracle:
+          list-mode: lax
+          files: ["!$test", "${config-path}/upstream/oracle/**"]
+          deny: [{pkg: tiergate/rewrite/pendingupload}]
         # The event loops know nothing of Kafka.
         reactor:
           list-mode: lax

@@ -159,15 +159,16 @@ type Tiering struct {
 	//
 	// tiergate forgets the least recently used topic first. The default needs up to about 12 MB.
 	MaxTopics int `yaml:"max_topics"`
-	// MaxTieredPartitions is for how many partitions of Kafka 3.6 to 3.8 tiergate remembers the uploads. Further
-	// partitions have no offset.
+	// MaxTieredPartitions is for how many partitions of Kafka 3.6 to 3.8 tiergate remembers the uploads. For further
+	// partitions, -5 and -6 return UNKNOWN_SERVER_ERROR.
 	//
 	// The partitions of deleted topics count too, because their records stay in `__remote_log_metadata`. The default
 	// needs up to about 50 MB.
 	MaxTieredPartitions int `yaml:"max_tiered_partitions"`
 	// MaxInFlightSegments is how many unfinished uploads of Kafka 3.6 to 3.8 tiergate remembers.
 	//
-	// Beyond this limit, a partition can be left without an offset. The default needs up to about 20 MB.
+	// Beyond this limit, a partition can get UNKNOWN_SERVER_ERROR until its next upload.
+	// The default needs up to about 20 MB.
 	MaxInFlightSegments int `yaml:"max_in_flight_segments"`
 	// TieredTopics lists topics that count as tiered without a lookup, for clusters that deny DESCRIBE_CONFIGS. For
 	// other topics, -6 is then an error. Kafka's internal topics are refused, because they are never tiered.

@@ -13,7 +13,7 @@ import (
 // This file adapts the number of active event loops to the load.
 //
 // One loop that finds several events at each wake-up is cheaper than several loops that find one each. Also, while
-// one of Go's processors is idle, gnet wakes a thread before each wait (docs/gnet.md). So the process runs with as
+// one of Go's processors is idle, gnet wakes a thread before each wait (see package host). So the process runs with as
 // few processors as its CPU time requires, and keeps its sessions on the same number of loops. If other goroutines
 // use much of that time, such as handshakes or a large scrape, there are fewer loops than processors, so that those
 // goroutines delay no loop. With all loops active, Java's default producer costs 1.4 times the CPU time.
@@ -199,7 +199,7 @@ func plan(loads [][]load, active int) [][]move {
 	return moves
 }
 
-// recentCost estimates the session's CPU time in the last seconds, in microseconds, by the figures of docs/scale.md.
+// recentCost estimates the session's CPU time in the last seconds, in microseconds, by the figures of docs/performance.md.
 // Only its ratio to that of other sessions matters. An idle session costs its tick.
 func (s *session) recentCost() uint64 {
 	const perFrame = 10

@@ -119,7 +119,7 @@ type Options struct {
 	// CycleLoops is for tests. Together with SetProcessors, it changes the number of active loops every second
 	// regardless of the load, so that sessions keep moving. Only Start reads it.
 	CycleLoops bool
-	// NoYield keeps the loops from yielding to goroutines (docs/gnet.md). Only Start reads it.
+	// NoYield keeps the loops from yielding to goroutines (reactor/scheduler_linux.go). Only Start reads it.
 	NoYield bool
 	// MaxRequestBytes bounds the size field of a request.
 	MaxRequestBytes int32

@@ -188,7 +188,7 @@ func (s *Server) Loops() int { return s.opts.Load().Loops }
 // FollowsNeed reports whether Options.SetProcessors is in effect.
 func (s *Server) FollowsNeed() bool { return s.follows.Load() }
 
-// Yields reports whether the loops yield to goroutines whose sockets are ready (docs/gnet.md).
+// Yields reports whether the loops yield to goroutines whose sockets are ready.
 func (s *Server) Yields() bool { return s.yields.Load() }
 
 // errLoopFailed says that the poller of an event loop has failed.

@@ -37,9 +37,9 @@ func newTieredMetrics(r *tieredReader) *tieredMetrics {
 		connects:    counter("reader_connects_total", "Connections that the reader of "+codec.RemoteLogMetadata+" opened."),
 		restarts:    counter("reader_restarts_total", "Times that "+codec.RemoteLogMetadata+" was read again from its start."),
 		recordsDesc: desc("records_total", "Records read from "+codec.RemoteLogMetadata+"."),
-		refusedDesc: desc("refused_records_total", "Records of partitions beyond tiering.max_tiered_partitions, which have no offset."),
+		refusedDesc: desc("refused_records_total", "Records of partitions beyond tiering.max_tiered_partitions, which get UNKNOWN_SERVER_ERROR."),
 		evictionsDesc: desc("evictions_total", "Segments that were forgotten during their upload because of "+
-			"tiering.max_in_flight_segments. If such an upload completes after all, the partition has no offset until its next upload."),
+			"tiering.max_in_flight_segments. If such an upload completes after all, the partition gets UNKNOWN_SERVER_ERROR until its next upload."),
 		lagDesc:        desc("lag_records", "Records of "+codec.RemoteLogMetadata+" that are not read yet."),
 		partitionsDesc: desc("partitions", "Partitions with tiered segments, by whether their highest tiered offset is known.", "state"),
 		inFlightDesc:   desc("in_flight_segments", "Segments whose upload is in progress."),

@@ -31,7 +31,7 @@ type AbuseCmd struct {
 func (c *AbuseCmd) Help() string {
 	return `Attacks a tiergate process while well-behaved clients use it, and prints its peak memory, its CPU time, and how many of these clients ` +
 		`were served in time. If the attack applies to HAProxy in TCP mode, it is attacked too. Needs Linux; all connections use loopback. ` +
-		`docs/abuse.md explains the table. If the machine was busy during an attack, the result is "Incomplete"; that changes the exit code only with --strict.
+		`docs/performance.md explains the table. If the machine was busy during an attack, the result is "Incomplete"; that changes the exit code only with --strict.
 
 Examples:
 

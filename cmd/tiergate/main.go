@@ -37,7 +37,7 @@ type cli struct {
 	Upgrade    UpgradeCmd    `cmd:"" help:"Replace a running proxy by a new process, without an outage."`
 	Demo       DemoCmd       `cmd:"" passthrough:"" help:"Try the proxy in front of a simulated cluster, without Kafka."`
 	Prepare    PrepareCmd    `cmd:"" help:"Let a broker start without copying what is in remote storage, or restore lost partitions from there."`
-	Rebuild    RebuildCmd    `cmd:"" help:"Shorten a copy that the broker on this machine has begun already."`
+	Rebuild    RebuildCmd    `cmd:"" help:"Let the new replicas of a running broker skip what is in remote storage, without a plan."`
 	Replicas   ReplicasCmd   `cmd:"" help:"Check the replicas of tiered partitions, and find those that would delete remote data as leader."`
 	Version    VersionCmd    `cmd:"" help:"Print the version."`
 	Completion CompletionCmd `cmd:"" help:"Print the completion script of a shell."`

@@ -30,7 +30,10 @@ Brokers of Kafka 3.9 to 4.1 do not serve -6, so the command computes it, and say
 
 In a terminal, the verdict follows the table: which partitions are overdue, why, and the commands that help. ` +
 		`A partition is overdue once a closed segment has been due for upload for more than 2 minutes, or --overdue-after. ` +
-		`--check prints only the verdict, and waits until there is one, and until the causes are known. The command changes nothing in the cluster.
+		`--check prints only the verdict, and waits until there is one, and until the causes are known. ` +
+		`It also ends if only a missing ACL or an old broker prevents a verdict. ` +
+		`While partitions are catching up, it waits until they are on time, or until --timeout. ` +
+		`The command changes nothing in the cluster.
 
 A narrow terminal shows fewer columns. --watch shows as many partitions as fit: overdue ones first, and then the largest backlog. ` +
 		`Output to a pipe is always complete.

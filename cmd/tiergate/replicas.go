@@ -24,7 +24,7 @@ States:
     damaged       as leader it deletes remote data
     unreadable    its remote segments or their metadata are gone, or its broker fails to read them (needs --read)
     inconsistent  as leader it stalls read_committed consumers, or gives them aborted records (needs --read)
-    suspect       its log start is above the leader's, or it counts records as uploaded that are not
+    suspect       its log start is above the leader's, it counts records as uploaded that are not, or remote storage has a newer history
     unknown       it could not be checked: its broker is down, it is offline, or a permission is missing
     building      it is empty and not in sync, and has not downloaded the leader epochs yet
     intact        it has the leader epochs of the whole log, and the remote log has all that it counts as uploaded

@@ -66,7 +66,7 @@ sidecarMethod: apply
 
 # 1 CPU carries about 1 GB/s, or 0.3 with TLS. Memory: limits.max_buffered_bytes (512 MiB)
 # and 128 MiB, 10 KiB for each connection, up to 100 KiB with TLS, and the kernel's buffers. See
-# docs/scale.md. There is no CPU limit, since throttling would delay all clients at once.
+# docs/performance.md. There is no CPU limit, since throttling would delay all clients at once.
 # Under load, tiergate uses as many of the node's CPUs as it needs; config.runtime.event_loops or a CPU limit bounds them.
 # Without either, and with config.runtime.scheduler_tuning off, it uses as many as requests.cpu, rounded up.
 resources:

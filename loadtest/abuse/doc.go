@@ -3,7 +3,7 @@
 
 // Package abuse attacks a tiergate process while well-behaved clients use it, and does the same to HAProxy in TCP mode
 // for comparison. It reports peak memory, CPU time, and how many of the well-behaved clients were served in time.
-// docs/abuse.md explains the results.
+// docs/performance.md explains the results.
 //
 // Attacks lists the attacks. Each one gets its own broker, proxy process and directory, and ends after
 // Options.Duration. All connections use loopback: well-behaved clients connect from 127.0.0.1, and the attack from

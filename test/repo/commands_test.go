@@ -107,6 +107,11 @@ func parses(bin, command string) error {
 	if words[0] == "make" {
 		program, arguments = "make", append([]string{"--dry-run"}, words[1:]...)
 	}
+	for i, argument := range arguments {
+		if filepath.Base(argument) == "report.json" {
+			arguments[i] = "go.mod" // The file must exist, but is not read.
+		}
+	}
 	if text, err := exec.Command(program, arguments...).CombinedOutput(); err != nil {
 		return fmt.Errorf("%w: %.300s", err, text)
 	}

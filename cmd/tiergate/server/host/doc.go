@@ -19,5 +19,15 @@
 //     goroutines, 100 times a second, and each step of opening a connection waits for that poll. So the loops yield
 //     (proxy/reactor/scheduler_linux.go).
 //
-// docs/gnet.md has the price of the tuning.
+// # The price of the tuning
+//
+//   - Under a sudden load, the number of cores in use can only double every 100 ms. On a crowded machine, a loop that
+//     waits for a core does not count as busy. Even an idle process wakes up ten times a second.
+//   - sysmon's thread has a timer slack of 8 ms. So it needs tens of milliseconds to preempt a goroutine, or to take the
+//     processor from a blocking system call, such as a write to a slow disk. A loop may lack a processor for that long.
+//   - If all processors are in use, loops and TLS handshakes share them, so a flood of handshakes delays other clients.
+//     limits.max_handshakes and limits.accept_rate limit that delay.
+//   - serve keeps spare threads: two for each processor that it has had, and eight more. Otherwise sysmon might start a
+//     thread, which would inherit its timer slack.
+//   - GOMAXPROCS does not follow a change of the container's CPU limit, not even without the tuning.
 package host

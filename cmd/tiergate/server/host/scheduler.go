@@ -12,7 +12,7 @@ import (
 	"strings"
 )
 
-// testedGo lists the Go versions on which the scheduler tuning of docs/gnet.md was tested. The tuning relies on
+// testedGo lists the Go versions on which the scheduler tuning was tested. The tuning relies on
 // internals of the runtime. Add a version when TestOnlySysmonIsSlow and the tests of proxy/reactor pass with it.
 var testedGo = []string{"go1.26", "go1.27"}
 
