@@ -405,8 +405,8 @@ tiering:
   # tiergate forgets the least recently used topic first. The default needs up to about 12 MB.
   #max_topics: 20000
 
-  # For how many partitions of Kafka 3.6 to 3.8 tiergate remembers the uploads. Further partitions have no
-  # offset.
+  # For how many partitions of Kafka 3.6 to 3.8 tiergate remembers the uploads. For further partitions,
+  # -5 and -6 return UNKNOWN_SERVER_ERROR.
   #
   # The partitions of deleted topics count too, because their records stay in __remote_log_metadata. The
   # default needs up to about 50 MB.
@@ -414,7 +414,8 @@ tiering:
 
   # How many unfinished uploads of Kafka 3.6 to 3.8 tiergate remembers.
   #
-  # Beyond this limit, a partition can be left without an offset. The default needs up to about 20 MB.
+  # Beyond this limit, a partition can get UNKNOWN_SERVER_ERROR until its next upload. The default needs up to
+  # about 20 MB.
   #max_in_flight_segments: 100000
 
   # Lists topics that count as tiered without a lookup, for clusters that deny DESCRIBE_CONFIGS. For other

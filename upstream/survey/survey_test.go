@@ -347,7 +347,7 @@ func TestErrorsOfManyTopicsAreFlat(t *testing.T) {
 	resp := &kmsg.MetadataResponse{Topics: slices.Repeat([]kmsg.MetadataResponseTopic{{Topic: new("t"), ErrorCode: kerr.TopicAuthorizationFailed.Code}}, topics)}
 	cluster := requestor(func(context.Context, kmsg.Request) (kmsg.Response, error) { return resp, nil })
 	_, err := newSurvey(cluster, nil, Options{}).take(t.Context(), []string{"t"})
-	if joined, ok := err.(interface{ Unwrap() []error }); !ok || len(joined.Unwrap()) != topics { //nolint:errorlint // The outermost error counts.
+	if joined, ok := err.(interface{ Unwrap() []error }); !ok || len(joined.Unwrap()) != topics {
 		t.Errorf("got a %T, want a list of %d errors", err, topics)
 	}
 }

@@ -51,7 +51,7 @@ func (s Splice) serve(ctx context.Context) error {
 	var events [256]unix.EpollEvent
 	for {
 		// Raw calls keep Go's scheduler from handing the processor to another thread.
-		n, _, errno := syscall.RawSyscall6(unix.SYS_EPOLL_PWAIT, uintptr(l.epoll), uintptr(unsafe.Pointer(&events)), uintptr(len(events)), ^uintptr(0), 0, 0) //nolint:gosec // The kernel fills events.
+		n, _, errno := syscall.RawSyscall6(unix.SYS_EPOLL_PWAIT, uintptr(l.epoll), uintptr(unsafe.Pointer(&events)), uintptr(len(events)), ^uintptr(0), 0, 0)
 		if errno == unix.EINTR {
 			continue
 		}

@@ -134,7 +134,7 @@ func (n need) describe(denied []resource) string {
 	case len(names) > 1:
 		return fmt.Sprintf("%v on %s, such as %q", n.operation, program.Count(len(names), "topic"), names[0])
 	}
-	return n.permission.String()
+	return n.String()
 }
 
 func (n need) remedyForDeny() string {

@@ -159,7 +159,7 @@ func (v *verification) partitionFault(p oracle.Result, leader *gatewayNode) stri
 // describeAll names some partitions with their errors, and counts the others.
 func (v *verification) describeAll(results []oracle.Result) string {
 	return output.First(output.Texts(results, func(p oracle.Result) string {
-		name := p.Partition.String()
+		name := p.String()
 		if p.Index < 0 {
 			name = p.Topic
 		}
