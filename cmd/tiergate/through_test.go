@@ -98,6 +98,11 @@ func TestThroughHealthyGateway(t *testing.T) {
 			t.Log(wantThrough(t, g.withFile(), program.ExitOK, "TLS: none\n", "for 9 partitions:\n", " 2 right, not tiered\n", "\nOK.\n"))
 			wantThrough(t, g.withBrokers(cluster, "--topic", "ord*", "-t", "orders"), program.ExitOK, "for 3 partitions:\n       3 right, partly uploaded\n")
 			wantThrough(t, g.withFile("--topic", "sessions"), program.ExitOK, "note: no partition has both uploaded and pending records")
+			const untested = "own login and ACLs were not tested"
+			needsLogin := version == sim.Kafka39 || version == sim.Kafka41
+			if text := wantThrough(t, g.withFile("--topic", "orders"), program.ExitOK); strings.Contains(text, untested) != needsLogin {
+				t.Errorf("want the note %q: %t, got\n%s", untested, needsLogin, text)
+			}
 			wantThrough(t, g.withFile("--topic", "absent"), program.ExitIncomplete, "a topic of --topic does not exist. This concerns absent")
 			for _, key := range []kmsg.Key{kmsg.Produce, kmsg.CreateTopics, kmsg.FindCoordinator} {
 				if n := cluster.RequestsOf(key); n > 0 {

@@ -98,7 +98,11 @@ func checkACLs(ctx context.Context, client *kgo.Client, topic string, needed ...
 		}
 	}
 	if len(missing) > 0 {
-		err = fmt.Errorf("the user lacks these ACLs on topic %s: %s", topic, strings.Join(missing, ", "))
+		user := "the user"
+		if !slices.Contains(allowed, kadm.OpCreate) {
+			user += " needs CREATE on the topic or on the cluster, and"
+		}
+		err = fmt.Errorf("%s lacks these ACLs on topic %s: %s", user, topic, strings.Join(missing, ", "))
 	}
 	if denied {
 		return fmt.Errorf("%w; if the user's ACLs are for another prefix, set --prefix", err)

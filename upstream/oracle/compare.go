@@ -66,6 +66,8 @@ type Node struct {
 type Result struct {
 	lookup.Partition
 	Leader int32
+	// Replicas are the nodes that the partition is assigned to, whether they run or not.
+	Replicas []int32
 	// Err is nil if the gateway is right.
 	Err error
 	// State is the leader's after the last comparison.
@@ -115,7 +117,11 @@ func (c *Cluster) Compare(ctx context.Context, topics []string) ([]Result, error
 	for pause := firstPause; ; pause = min(2*pause, lastPause) {
 		c.round(ctx, described, open)
 		open = slices.DeleteFunc(open, (*comparison).countTry)
-		if len(open) == 0 || program.Sleep(ctx, pause) != nil {
+		if len(open) == 0 {
+			break
+		}
+		c.OnProgress(waitingFor(open))
+		if program.Sleep(ctx, pause) != nil {
 			break
 		}
 		if now, err := c.describe(ctx, topicsOf(open)); err == nil { // Otherwise the round uses the previous leaders.
@@ -128,6 +134,15 @@ func (c *Cluster) Compare(ctx context.Context, topics []string) ([]Result, error
 		results[i] = p.Result
 	}
 	return results, nil
+}
+
+// waitingFor describes the partitions that are compared again.
+func waitingFor(open []*comparison) string {
+	cause := "its uploads advance"
+	if err := open[0].Err; err != nil {
+		cause = err.Error()
+	}
+	return fmt.Sprintf("another try of %s, such as %v: %s", program.Count(len(open), "partition"), open[0].Partition, cause)
 }
 
 // countTry counts a round's outcome, and reports whether that outcome is final.
@@ -184,6 +199,7 @@ func (c *Cluster) locate(p *comparison, of topic) {
 		return
 	}
 	p.Leader, p.leaderEpoch = described.Leader, described.LeaderEpoch
+	p.Replicas = described.Replicas
 	switch _, usable := c.Nodes[p.Leader]; {
 	case p.Leader < 0:
 		p.Err = kerr.LeaderNotAvailable

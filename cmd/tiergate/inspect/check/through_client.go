@@ -262,7 +262,7 @@ func (c *gatewayClient) explain(err error) string {
 	switch {
 	case isWrongName:
 		return fmt.Sprintf("wrong name in the certificate: it is valid for %s, so clients refuse it; "+
-			"use a certificate that has all hosts of the listener in subjectAltName", namesOf(wrongName.Certificate))
+			"connect by the name that clients use, or use a certificate that has all hosts of the listener in subjectAltName", namesOf(wrongName.Certificate))
 	case isInvalid:
 		return fmt.Sprintf("clients refuse the certificate: %v", invalid)
 	case errors.As(err, new(x509.UnknownAuthorityError)):

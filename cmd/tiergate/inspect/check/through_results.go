@@ -21,6 +21,9 @@ import (
 // examples is the number of partitions that a problem describes.
 const examples = 3
 
+// printsACLs ends a problem whose cause is a missing ACL.
+const printsACLs = `; "tiergate check" with the configuration, and without --through, prints the missing ACLs`
+
 // partitionState is the state of a partition whose -6 was right. The values are keys of the JSON.
 type partitionState string
 
@@ -105,10 +108,51 @@ func (v *verification) summarize(results []oracle.Result) {
 	}
 	switch {
 	case r.compared() == 0 && len(r.problems) == 0:
-		r.problemf("no partition was compared, because the client sees no topic: create one, or grant DESCRIBE on a topic to %s", v.clientPrincipal())
+		r.problemf("no partition was compared, because the client sees no topic: create one, or grant DESCRIBE on a topic to %s%s", v.clientPrincipal(), printsACLs)
 	case len(r.problems) == 0 && r.states[statePartlyUploaded] == 0:
 		r.notef("no partition has both uploaded and pending records, so that case was not compared; check again when a tiered topic has uploads")
 	}
+	v.noteStoppedNodes(results, nodes)
+	if len(r.problems) == 0 && leavesLoginUnused(results, nodes) {
+		r.notef("no partition has records without an upload, so the running gateway's own login and ACLs were not tested; " +
+			"check again with a topic that has records and is not tiered")
+	}
+}
+
+// noteStoppedNodes names the nodes that have replicas, but are not in the broker list.
+func (v *verification) noteStoppedNodes(results []oracle.Result, running map[int32]*gatewayNode) {
+	stopped := map[int32]bool{}
+	for _, p := range results {
+		for _, id := range p.Replicas {
+			if running[id] == nil {
+				stopped[id] = true
+			}
+		}
+	}
+	if len(stopped) > 0 {
+		names := output.Texts(slices.Sorted(maps.Keys(stopped)), func(id int32) string { return fmt.Sprintf("node %d", id) })
+		v.report.notef("the addresses of brokers that are not running were not checked: %s", output.Listed(names))
+	}
+}
+
+// leavesLoginUnused reports whether the gateway has brokers for which it must read a topic's configs, but no partition
+// made it do so. That takes a partition with records and without an upload, on Kafka 3.9 to 4.1.
+func leavesLoginUnused(results []oracle.Result, nodes map[int32]*gatewayNode) bool {
+	unused := false
+	for _, p := range results {
+		if p.Err != nil {
+			continue
+		}
+		version := nodes[p.Leader].broker.Versions.ListOffsets.Highest
+		if version < codec.ListOffsetsTiered || version >= codec.ListOffsetsPendingUpload {
+			continue
+		}
+		if p.State.Tiered.Offset < 0 && p.State.Start.Offset < p.State.Last.Offset {
+			return false
+		}
+		unused = true
+	}
+	return unused
 }
 
 func (v *verification) clientPrincipal() string {
@@ -120,7 +164,6 @@ func (v *verification) clientPrincipal() string {
 
 // partitionFault returns the kind of a partition's fault, with its remedy. leader may be nil.
 func (v *verification) partitionFault(p oracle.Result, leader *gatewayNode) string {
-	const printsACLs = `; "tiergate check" with the configuration, and without --through, prints the missing ACLs`
 	own := v.cluster.Brokers.Principal()
 	denied, atGateway := errors.Is(p.Err, kerr.TopicAuthorizationFailed), errors.Is(p.Err, oracle.ErrGateway)
 	switch {
