@@ -18,6 +18,30 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
+// The clients check every frame, so the run passes only if the bare relay delivers them, also to readers that stall.
+func TestBareRelay(t *testing.T) {
+	stand.Tier(t, stand.CI)
+	s, err := Parse("relay.yaml", []byte(`
+name: relay
+clusters: [{kind: frames}]
+targets: [{kind: relay}]
+phases:
+  - name: timed
+    duration: 300ms
+    workloads: [{name: up, kind: frames, api: produce, frame: 3MiB, clients: 3, requests_in_flight: 2}]
+  - name: memory
+    warm_up: 100ms
+    duration: 1m
+    workloads: [{name: stalled, kind: frames-stalled, frame: 20MiB, clients: 3}]
+`))
+	stand.Must(t, err)
+	r, err := Run(t.Context(), Options{Scenario: s, Tool: "test", Progress: newLogProgress(t, nil)})
+	stand.Must(t, err)
+	if v := report.Evaluate(r); v.Outcome != report.Passed {
+		t.Errorf("%s: %v", v.Outcome, v.Reasons)
+	}
+}
+
 // Every kind of workload of frames runs through tiergate and io.Copy, and has its figures.
 func TestFrames(t *testing.T) {
 	stand.Tier(t, stand.CI)

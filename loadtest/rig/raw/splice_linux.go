@@ -154,19 +154,21 @@ func (l *spliceLoop) rearm(end *spliceEnd) {
 func (e *spliceEnd) pump() bool {
 	const flags = unix.SPLICE_F_MOVE | unix.SPLICE_F_NONBLOCK
 	for {
-		from, to, limit, sign := e.fd, e.pipe[1], splicePipeSize, 1
+		from, to := e.fd, e.pipe[1]
 		if e.piped > 0 {
-			from, to, limit, sign = e.pipe[0], e.other.fd, e.piped, -1
+			from, to = e.pipe[0], e.other.fd
 		}
-		n, _, errno := syscall.RawSyscall6(unix.SYS_SPLICE, uintptr(from), 0, uintptr(to), 0, uintptr(limit), flags)
+		n, _, errno := syscall.RawSyscall6(unix.SYS_SPLICE, uintptr(from), 0, uintptr(to), 0, splicePipeSize, flags)
 		switch {
 		case errno == unix.EINTR:
 		case errno == unix.EAGAIN:
 			return true
 		case errno != 0, n == 0:
 			return false
+		case e.piped > 0:
+			e.piped -= int(n)
 		default:
-			e.piped += sign * int(n)
+			e.piped = int(n)
 		}
 	}
 }
