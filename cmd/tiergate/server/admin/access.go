@@ -128,6 +128,13 @@ func loopbackOrPassword(cfg *config.Admin, to http.Handler) http.Handler {
 	})
 }
 
+// fromThisMachine also accepts a client at the address that it has connected to, which is what Linux chooses for it.
+func fromThisMachine(r *http.Request) bool {
+	local, _ := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
+	remote, _ := netip.ParseAddrPort(r.RemoteAddr)
+	return overLoopback(r) || local != nil && local.IP.Equal(remote.Addr().AsSlice())
+}
+
 // overLoopback reports whether both ends of a request's connection have loopback addresses. The client's address alone
 // is not enough, because Istio's sidecar forwards the requests of other pods from 127.0.0.6 to the pod's address.
 func overLoopback(r *http.Request) bool {

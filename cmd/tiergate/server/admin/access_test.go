@@ -18,6 +18,7 @@ import (
 	"testing/fstest"
 
 	"tiergate/cmd/tiergate/server/clusters"
+	"tiergate/cmd/tiergate/server/gateway"
 	"tiergate/config"
 	"tiergate/test/kit/fixture"
 )
@@ -152,15 +153,42 @@ func TestPassword(t *testing.T) {
 	f(http.StatusServiceUnavailable, "Bearer ")
 }
 
+// between returns a request whose connection has these two addresses.
+func between(t *testing.T, remote, local, path string) *http.Request {
+	ctx := context.WithValue(t.Context(), http.LocalAddrContextKey, &net.TCPAddr{IP: net.ParseIP(local), Port: 9644})
+	r := httptest.NewRequestWithContext(ctx, http.MethodGet, path, nil)
+	r.RemoteAddr = net.JoinHostPort(remote, "40000")
+	r.Header.Set("X-Forwarded-For", "127.0.0.1")
+	return r
+}
+
+// failedReload is a gateway whose last reload has failed.
+type failedReload struct{ Gateway }
+
+func (failedReload) Process() gateway.Process {
+	return gateway.Process{Error: "/etc/tiergate.yaml: line 3"}
+}
+
+func TestReloadErrorStaysOnThisMachine(t *testing.T) {
+	s := &server{gateway: failedReload{}}
+	const told, withheld = `"error":"/etc/tiergate.yaml: line 3"`, `"error":"the reason is in tiergate's log"`
+	for _, c := range []struct{ remote, local, want string }{
+		{"127.0.0.1", "127.0.0.2", told},
+		{"10.0.0.7", "10.0.0.7", told},
+		{"fd00::7", "fd00::7", told},
+		{"10.0.0.8", "10.0.0.7", withheld},
+		{"127.0.0.6", "10.0.0.7", withheld},
+	} {
+		got := wantStatus(t, http.StatusOK, http.HandlerFunc(s.process), between(t, c.remote, c.local, "/process")).Body.String()
+		if !strings.Contains(got, c.want) {
+			t.Errorf("from %s to %s: got %s, want %s", c.remote, c.local, got, c.want)
+		}
+	}
+}
+
 // Without a password or a verified certificate, the status page is served only if both ends of the connection are on loopback.
 func TestStatusPageStaysOnLoopback(t *testing.T) {
-	from := func(remote, local, path string) *http.Request {
-		ctx := context.WithValue(t.Context(), http.LocalAddrContextKey, &net.TCPAddr{IP: net.ParseIP(local), Port: 9644})
-		r := httptest.NewRequestWithContext(ctx, http.MethodGet, path, nil)
-		r.RemoteAddr = net.JoinHostPort(remote, "40000")
-		r.Header.Set("X-Forwarded-For", "127.0.0.1")
-		return r
-	}
+	from := func(remote, local, path string) *http.Request { return between(t, remote, local, path) }
 	routes := routesOf(t, config.Admin{})
 	wantStatus(t, http.StatusForbidden, routes, from("10.0.0.8", "10.0.0.7", "/status"))
 	wantStatus(t, http.StatusForbidden, routes, from("127.0.0.6", "10.0.0.7", "/status")) // through Istio's sidecar

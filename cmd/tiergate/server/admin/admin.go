@@ -170,9 +170,15 @@ func (s *server) readyz(w http.ResponseWriter, r *http.Request) {
 	_, _ = fmt.Fprintln(w, "ready")
 }
 
-func (s *server) process(w http.ResponseWriter, _ *http.Request) {
+// process needs no password, and an error can quote the configuration. The commands that print the error run on this
+// machine, because they send a signal.
+func (s *server) process(w http.ResponseWriter, r *http.Request) {
+	process := s.gateway.Process()
+	if process.Error != "" && !fromThisMachine(r) {
+		process.Error = "the reason is in tiergate's log"
+	}
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(s.gateway.Process())
+	_ = json.NewEncoder(w).Encode(process)
 }
 
 // reload responds when the reload has ended.
