@@ -5,6 +5,7 @@ package proxy
 
 import (
 	"bytes"
+	"crypto/tls"
 	"io"
 	"net"
 	"slices"
@@ -135,5 +136,59 @@ func TestHandOverLosesNoRecord(t *testing.T) {
 	}
 	if err := <-handed; err != nil {
 		t.Error(err)
+	}
+}
+
+// Other clients repeat what a broken connection has lost, and TLS 1.2 has no key updates.
+func TestAcksZeroLeavesBeforeTheKeyLimit(t *testing.T) {
+	cert, pool := testCert(t)
+	for name, c := range map[string]struct {
+		version uint16
+		first   []byte
+		sent    uint64
+		leaves  bool
+	}{
+		"acks=0":          {tls.VersionTLS13, record(1, 10), maxKeyBytes, true},
+		"below the limit": {tls.VersionTLS13, record(1, 10), maxKeyBytes - 1, false},
+		"TLS 1.2":         {tls.VersionTLS12, record(1, 10), maxKeyBytes, false},
+		"acks=1":          {tls.VersionTLS13, produce(9, 1, 1, nil, nil, nil), maxKeyBytes, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			received := make(chan int64, 1)
+			b := newBroker(t, func(c *net.TCPConn) {
+				n, _ := io.Copy(io.Discard, tls.Server(c, &tls.Config{Certificates: []tls.Certificate{cert}}))
+				received <- n
+			})
+			s := newServerWithoutTicks(t, b.dial, rewrite.Rules{}, func(o *Options) {
+				o.Endpoints[0].BrokerTLS = func(string) *tls.Config {
+					return &tls.Config{RootCAs: pool, ServerName: "127.0.0.1", MaxVersion: c.version}
+				}
+			})
+			client := connect(t, s)
+			mustWrite(t, client, c.first)
+			awaitSession(t, s, "the first request has passed", func(se *session) bool { return se.requests.begun })
+			onLoop(t, s.loops[0], func() { only(s.loops[0]).requests.input.bytes = c.sent })
+			tickAfter(t, s, time.Second)
+			var leaves bool
+			onLoop(t, s.loops[0], func() { leaves = only(s.loops[0]).leaving() })
+			if leaves != c.leaves {
+				t.Fatalf("the session is leaving: %v", leaves)
+			}
+			if !leaves {
+				return
+			}
+
+			if n, err := io.Copy(io.Discard, client); n != 0 || err != nil {
+				t.Fatalf("the client got %d bytes and %v, want an ordinary close", n, err)
+			}
+			late := record(2, 300_000)
+			mustWrite(t, client, late)
+			client.Close()
+			awaitSession(t, s, "the client has closed", func(se *session) bool { return se.requests.done })
+			tickAfter(t, s, closingTimeout+handshakeGrace)
+			if got, want := <-received, int64(len(c.first)+len(late)); got != want {
+				t.Errorf("the broker got %d bytes, want %d", got, want)
+			}
+		})
 	}
 }

@@ -180,6 +180,7 @@ func (s *session) tick() {
 		s.end(reasonDrained, nil)
 		return
 	}
+	s.noteKeyLimit()
 	if s.leaving() {
 		s.settle()
 		s.endIfStuck()

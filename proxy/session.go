@@ -89,6 +89,8 @@ type milestones struct {
 	authenticated bool
 	// oneWay is true if the client has sent a Produce request with acks=0.
 	oneWay bool
+	// keyLimit is true if the session must end before the broker updates its TLS key: see noteKeyLimit.
+	keyLimit bool
 }
 
 // activity holds the times of a session's start and of its last event. Both are rounded down to a tick.

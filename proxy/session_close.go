@@ -133,11 +133,22 @@ func (e *endpoint) revoked(subject identity.Subject) bool {
 // gone reports whether a connection can neither be read nor written, as after a reset.
 func gone(c *reactor.Conn) bool { return c.Ended() && c.Shut() }
 
-// leaving reports whether the session should end as soon as it is idle. That is so while the server drains. It is also
-// so if the session's route has ended, once the client has had a response or expects none: from then on, an ordinary
-// close makes the client connect again.
+// maxKeyBytes is Java's default of jdk.tls.keyLimits, which is 128 GiB, less what can be sent until a session has left.
+const maxKeyBytes = 120 << 30
+
+// noteKeyLimit lets a session with acks=0 leave before the broker has read maxKeyBytes. The broker's key updates would
+// break the connection (errKeyUpdates), and the client would not repeat the records that were on their way.
+func (s *session) noteKeyLimit() {
+	if s.seen.oneWay && s.requests.input.bytes >= maxKeyBytes {
+		s.seen.keyLimit = s.broker.UpdatesKeys()
+	}
+}
+
+// leaving reports whether the session should end as soon as it is idle. That is so while the server drains, and at the
+// key limit. It is also so if the session's route has ended, once the client has had a response or expects none: from
+// then on, an ordinary close makes the client connect again.
 func (s *session) leaving() bool {
-	return s.loop.draining || (s.seen.authenticated || s.seen.oneWay) && s.endpoint.route.over()
+	return s.loop.draining || s.seen.keyLimit || (s.seen.authenticated || s.seen.oneWay) && s.endpoint.route.over()
 }
 
 // endReason returns the reason for which the session is closing, or else says which side closed first.

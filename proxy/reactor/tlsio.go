@@ -5,6 +5,7 @@ package reactor
 
 import (
 	"bytes"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -13,6 +14,11 @@ import (
 
 // Encrypted reports whether the connection has TLS.
 func (c *Conn) Encrypted() bool { return c.tls != nil }
+
+// UpdatesKeys reports whether the connection has TLS 1.3, in which a peer can update its keys.
+func (c *Conn) UpdatesKeys() bool {
+	return c.tls != nil && c.tls.conn.ConnectionState().Version == tls.VersionTLS13
+}
 
 // ServerName returns the name that the client of a TLS handshake wanted (SNI); empty without one.
 func (c *Conn) ServerName() string {
