@@ -69,6 +69,9 @@ type Endpoint struct {
 	// DialName, if set, is called instead of Dial, under the same rules. serverName is the server name (SNI) in the
 	// client's TLS handshake, or empty if the client sent none. DialName requires TLS.
 	DialName func(ctx context.Context, serverName string) (net.Conn, error)
+	// Ambiguous, if set, reports whether a client with this server name may want another broker than DialName gives it.
+	// It is called on the loops, and must not block.
+	Ambiguous func(serverName string) bool
 	// ProxyProtocol says whether client connections begin with a PROXY protocol header. It is off by default.
 	ProxyProtocol ProxyProtocol
 	// SendProxy is the version of the PROXY protocol header that is sent to brokers. It is off by default.

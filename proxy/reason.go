@@ -39,6 +39,7 @@ const (
 	reasonMalformed
 	reasonOrder
 	reasonUnrewritable
+	reasonAmbiguous
 	reasonRevoked
 	reasonThrottled
 	reasonPanic
@@ -69,7 +70,7 @@ func (r reason) refusal() bool {
 var reasonTexts = [reasonCount]struct{ label, sentence string }{
 	reasonClientClosed:  {"client_closed", "the client closed the connection"},
 	reasonBrokerClosed:  {"broker_closed", "the broker closed the connection"},
-	reasonDrained:       {"drained", "the proxy is shutting down and no request was in progress"},
+	reasonDrained:       {"drained", "the proxy has closed the session between two requests"},
 	reasonShutdown:      {"shutdown", "the proxy shut down"},
 	reasonLinger:        {"linger", "one side had closed and the other did not within linger_timeout"},
 	reasonIdle:          {"idle", "nothing was sent for idle_timeout"},
@@ -90,6 +91,7 @@ var reasonTexts = [reasonCount]struct{ label, sentence string }{
 	reasonMalformed:     {"malformed", "a frame cannot be understood"},
 	reasonOrder:         {"out_of_order", "the broker responded out of order"},
 	reasonUnrewritable:  {"unrewritable", "the client used an API version that was not advertised; its response would expose broker addresses"},
+	reasonAmbiguous:     {"no_server_name", "a request is for one broker, and the client's TLS handshake did not say which"},
 	reasonRevoked:       {"identity_revoked", "after a reload, the client's identity is no longer allowed"},
 	reasonThrottled:     {"lookup_throttled", "the broker has muted the connection of a follower, which now opens another"},
 	reasonPanic:         {"panic", "a defect of the proxy; please report it"},
@@ -123,6 +125,8 @@ func reasonOf(err error) reason {
 		return reasonHeldTooLarge
 	case errors.Is(err, rewrite.ErrUnrewritable):
 		return reasonUnrewritable
+	case errors.Is(err, errAmbiguous):
+		return reasonAmbiguous
 	case errors.Is(err, replica.ErrMuted):
 		return reasonThrottled
 	case errors.Is(err, errBrokerReset):

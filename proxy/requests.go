@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"tiergate/codec"
 	"tiergate/rewrite"
 )
@@ -75,6 +77,11 @@ func (s requestHandler) open(head []byte) (part, error) {
 		if s.sasl.isLast != nil {
 			e.handling = handleAuthenticate
 		}
+	case codec.KeyListGroups, codec.KeyListTransactions, codec.KeyDescribeLogDirs, codec.KeyAlterReplicaLogDirs:
+		// A broker responds to these for itself, so the client could not notice the wrong one.
+		if ambiguous := s.endpoint.Ambiguous; ambiguous != nil && ambiguous(s.serverName()) {
+			return 0, fmt.Errorf("%s: %w", kmsg.NameForKey(e.key), errAmbiguous)
+		}
 	case codec.KeyProduce:
 		responds, err := s.produce(&e, head)
 		if err != nil {
@@ -89,6 +96,8 @@ func (s requestHandler) open(head []byte) (part, error) {
 	s.forward(e)
 	return partPass, nil
 }
+
+var errAmbiguous = errors.New("let the client send the server name, or give it a listener with a port for each node")
 
 // exchangeOf returns the exchange of a request, given at least its fixed fields.
 func exchangeOf(head []byte) exchange {

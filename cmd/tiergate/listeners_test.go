@@ -139,6 +139,14 @@ listeners:
 	if got := p.awaitLines(t, 1, "the server name (SNI) in a client's TLS handshake is missing or unknown"); len(got) != 1 || !strings.Contains(got[0], `listener=names server_name=""`) {
 		t.Errorf("warnings %q, want one about no name", got)
 	}
+	// Any broker would respond to DescribeLogDirs with its own disks.
+	for name, served := range map[string]bool{"b1.names.test": true, "names.test": true, "": false, "other.test": false} {
+		got := responseSize(t, at(8), &tls.Config{InsecureSkipVerify: true, ServerName: name}, "disks", &kmsg.DescribeLogDirsRequest{Version: 2})
+		if served != (got >= 0) {
+			t.Errorf("%q: DescribeLogDirs got a response of size %d; want one: %v", name, got, served)
+		}
+	}
+	p.awaitLines(t, 2, `reason=no_server_name error="from the client: DescribeLogDirs: let the client send the server name`)
 	// A node that the cluster does not have.
 	if got := metadataBy(t, at(8), &tls.Config{InsecureSkipVerify: true, ServerName: "b77.names.test"}, "lost"); got >= 0 {
 		t.Error("a response from node 77")
@@ -152,14 +160,20 @@ listeners:
 // metadataBy requests metadata over TLS and returns the length of the response, or -1.
 func metadataBy(t *testing.T, address string, config *tls.Config, clientID string) int {
 	t.Helper()
+	req := kmsg.NewPtrMetadataRequest()
+	req.SetVersion(12)
+	return responseSize(t, address, config, clientID, req)
+}
+
+// responseSize is metadataBy for any request.
+func responseSize(t *testing.T, address string, config *tls.Config, clientID string, req kmsg.Request) int {
+	t.Helper()
 	conn, err := net.Dial("tcp", address)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(time.Minute))
-	req := kmsg.NewPtrMetadataRequest()
-	req.SetVersion(12)
 	secured := tls.Client(conn, config)
 	if _, err := secured.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID(clientID)).AppendRequest(nil, req, 1)); err != nil {
 		return -1

@@ -56,6 +56,8 @@ func (d *dialer) Request(ctx context.Context, nodeID int32, req kmsg.Request) (k
 	return d.brokers().Request(ctx, nodeID, req)
 }
 
+func (d *dialer) Nodes() []codec.Node { return d.brokers().Nodes() }
+
 func (d *dialer) ObserveBrokers(clusterID string, brokers []codec.Node) bool {
 	return d.brokers().ObserveBrokers(clusterID, brokers)
 }

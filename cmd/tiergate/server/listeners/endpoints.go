@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"tiergate/cmd/tiergate/server/certs"
+	"tiergate/codec"
 	"tiergate/config"
 	"tiergate/proxy"
 	"tiergate/proxy/replica"
@@ -22,6 +23,8 @@ type Dialer interface {
 	DialBootstrap(ctx context.Context) (net.Conn, error)
 	DialNode(ctx context.Context, nodeID int32) (net.Conn, error)
 	DialAddress(ctx context.Context, address string) (net.Conn, error)
+	// Nodes returns the brokers that are known, and does not block.
+	Nodes() []codec.Node
 	rewrite.Nodes
 	proxy.RemoteStorage
 	replica.Brokers
@@ -66,6 +69,7 @@ func Endpoints(of config.NamedCluster, to Dialer, tls *certs.Store, fallbacks *F
 			case l.Kind() == config.KindSNI:
 				e.Broker = "by SNI"
 				e.DialName = dialByName(l, to, fallbacks)
+				e.Ambiguous = ambiguousNames(l, to)
 			case s.broker != "":
 				e.Broker = s.broker
 				e.Dial = func(ctx context.Context) (net.Conn, error) { return to.DialAddress(ctx, s.broker) }

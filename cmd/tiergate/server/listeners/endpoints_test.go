@@ -39,8 +39,11 @@ func certificates(t *testing.T, c *config.Config) *certs.Store {
 // dialed records what endpoints dial.
 type dialed struct {
 	replica.Brokers
-	last string
+	last  string
+	nodes []codec.Node
 }
+
+func (d *dialed) Nodes() []codec.Node { return d.nodes }
 
 var errDialed = errors.New("dialed")
 
@@ -206,6 +209,21 @@ func TestDialByName(t *testing.T) {
 	}
 	if len(families) != 1 || families[0].GetMetric()[0].GetCounter().GetValue() != 3 {
 		t.Errorf("got %v, want one metric of 3", families)
+	}
+}
+
+// With one broker, every client reaches the right one.
+func TestAmbiguousNames(t *testing.T) {
+	c := fixture.EveryKind(t)
+	to := &dialed{}
+	e := Endpoints(c.All()[1], to, certificates(t, c), NewFallbacks(slog.New(slog.DiscardHandler)))[0]
+	for brokers := range 3 {
+		to.nodes = make([]codec.Node, brokers)
+		for name, unknown := range map[string]bool{"b0.two.example.com": false, "TWO.example.com": false, "": true, "other.example.com": true} {
+			if got, want := e.Ambiguous(name), unknown && brokers == 2; got != want {
+				t.Errorf("%q with %d brokers: ambiguous is %v, want %v", name, brokers, got, want)
+			}
+		}
 	}
 }
 

@@ -23,11 +23,25 @@ func dialByName(l config.Listener, to Dialer, fallbacks *Fallbacks) func(context
 		if nodeID, ok := names.Node(serverName); ok {
 			return to.DialNode(ctx, nodeID)
 		}
-		if !strings.EqualFold(serverName, strings.TrimSuffix(string(l.SNI.BootstrapHost), ".")) {
+		if !isBootstrapName(l, serverName) {
 			fallbacks.add(l, serverName)
 		}
 		return to.DialBootstrap(ctx)
 	}
+}
+
+// ambiguousNames returns a function for proxy.Endpoint.Ambiguous. An unknown name is not refused in the handshake,
+// because a client that bootstraps at an IP address sends none, and then uses the nodes' names.
+func ambiguousNames(l config.Listener, to Dialer) func(string) bool {
+	names := nodeNames(l)
+	return func(serverName string) bool {
+		_, isNode := names.Node(serverName)
+		return !isNode && !isBootstrapName(l, serverName) && len(to.Nodes()) > 1
+	}
+}
+
+func isBootstrapName(l config.Listener, serverName string) bool {
+	return strings.EqualFold(serverName, strings.TrimSuffix(string(l.SNI.BootstrapHost), "."))
 }
 
 // Fallbacks counts clients whose TLS handshake has no server name, or an unknown one. They
