@@ -101,6 +101,7 @@
 //
 // A partition has at most one copy thread, so its backlog can grow while the total of its leader falls. It is too slow if
 // that backlog has risen after two uploads without a fall, for a minute, and by more than one upload and one round's writes.
+// If a delay has held a segment back and its upload is on time, that count begins again.
 //
 // # Delayed uploads
 //

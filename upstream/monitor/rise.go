@@ -19,8 +19,10 @@ func riseFrom(pending sample) rise { return rise{Low: pending, High: pending.Off
 // followRise adds the backlog after an upload. The upload before it was at the time last, or that is 0.
 func (l *backlog) followRise(last instant) {
 	r, pending := &l.Wait.Rise, l.LogEnd-l.First
+	// If a delay has set the time of the upload, what is left shows the speed of the producers, and not that of the copies.
+	delayed := l.Wait.Delays && !l.WasBehind
 	// A round sees an upload late, so a difference up to its writes means nothing.
-	if r.Low.At == 0 || pending <= r.Low.Offset || pending < r.High-l.Growth {
+	if r.Low.At == 0 || delayed || pending <= r.Low.Offset || pending < r.High-l.Growth {
 		*r = riseFrom(sample{pending, l.Seen})
 		return
 	}

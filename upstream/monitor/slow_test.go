@@ -80,6 +80,23 @@ func TestBatchAboveFetchMaxBytes(t *testing.T) {
 	}
 }
 
+// The records that a delay holds back become more while its producers speed up, although every copy is quick.
+func TestDelayIsNoSignOfSlowCopies(t *testing.T) {
+	l := newLeader(topicConfig{segmentBytes: 2000, segmentMs: math.MaxInt64, canDelay: true, lag: lag{600_000, -1}})
+	l.noMetadata = true
+	l.run(20, 2, 0)
+	l.run(9, 8, 0)
+	wantOutcome(t, "quick copies", l.last, "on_time")
+	l.storage = fails
+	for range 30 {
+		l.pass(8, hundred, 0)
+		if v := l.round().Verdict(); v.Cause != "" {
+			t.Fatalf("failing copies are %s", outcome(v))
+		}
+	}
+	wantOutcome(t, "failing copies", l.last, "overdue")
+}
+
 // pool is a leader of several partitions, whose copy threads each stay with a partition until it has nothing left.
 type pool struct {
 	leaders []*leader
