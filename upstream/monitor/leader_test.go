@@ -470,6 +470,24 @@ func TestBurstsOfALargePool(t *testing.T) {
 	}
 }
 
+// With few probes, healthy partitions seem to be behind until their next upload. The leader's backlog stays level all the same.
+func TestRareProbesAreNoSignOfSlowCopies(t *testing.T) {
+	for seed := range uint64(4) {
+		c := scene{seed: seed, partitions: 32, threads: 17, batch: 1e6, copyTime: 9 * second, jitter: 0.3, speed: 4.27, byTime: true}
+		c.noMetadata, c.latency = true, 100*time.Millisecond
+		c.stuck, c.stuckAt = []overdue.Cause{overdue.CopiesFail}, 25*minute
+		c.watchAt, c.watchFor, c.interval = 7*minute, 26*minute, 30*second
+		var last map[string]int
+		c.play(t, func(_ *site, _ instant, seen sighting) bool {
+			last = seen.count()
+			return last["overdue"]+last["overdue too_slow"] == 0
+		})
+		if last["overdue"] != 1 || last["overdue too_slow"] > 0 {
+			t.Errorf("seed %d: the partitions are %v, want one that is overdue without a cause", seed, last)
+		}
+	}
+}
+
 func TestLeaderThatRespondsSlowly(t *testing.T) {
 	c := hourly(3)
 	c.batch, c.silent, c.latency = 1e4, true, 3*time.Second

@@ -39,7 +39,7 @@ type pace struct {
 	Queue bool
 	// Moved is the time of the last upload. Longest is the longest recent time between two. Uploads have had no break since
 	// Resumed. Outage is true if the copies of several partitions had failed until then. Paused is the end of the last time
-	// between two uploads that was unusually long.
+	// between two uploads that was unusually long, or the last round in which none of the uploads counted.
 	Moved, Longest, Resumed, Paused instant
 	Outage                          bool
 	// Direction holds for Pause after the time Decided.
@@ -121,6 +121,10 @@ func (t *pace) add(now instant, partitions []*Partition, configs map[string]topi
 	}
 	t.Total += written - uploaded
 	t.Uploaded += uploaded
+	if t.Moved == now && uploaded == 0 {
+		// The total keeps what these partitions wrote while they were behind, although they have caught up. That is no growth.
+		t.Paused = now
+	}
 	if t.Moved == now && uploaded > 0 {
 		if t.Queue && behind == 1 { // The totals of all partitions would hide the direction of the last one.
 			t.Totals, t.Noise = nil, 0
