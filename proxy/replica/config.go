@@ -30,9 +30,9 @@ func ConfigNames() []string {
 	}
 }
 
-// KeepsAllLocally reports whether a topic's local retention equals its retention, in time and in bytes. values are
+// keepsAllLocally reports whether a topic's local retention equals its retention, in time and in bytes. values are
 // those of ConfigNames, and it is an error if one of the four is missing.
-func KeepsAllLocally(values map[string]string) (bool, error) {
+func keepsAllLocally(values map[string]string) (bool, error) {
 	for _, name := range []string{retentionTime, retentionBytes} {
 		whole, wholeErr := strconv.ParseInt(values[name], 10, 64)
 		local, localErr := strconv.ParseInt(values[localPrefix+name], 10, 64)
@@ -47,8 +47,8 @@ func KeepsAllLocally(values map[string]string) (bool, error) {
 	return true, nil
 }
 
-// byConfig has the conditions on a topic's config. It returns Undecided if all of them hold.
-func (q Question) byConfig(config lookup.Config) (Outcome, error) {
+// ByConfig has the conditions on a topic's config. It returns Undecided if all of them hold. requested is that of Question.
+func ByConfig(config lookup.Config, requested bool) (Outcome, error) {
 	switch {
 	case denied(config.Err):
 		return ConfigDenied, nil
@@ -58,10 +58,10 @@ func (q Question) byConfig(config lookup.Config) (Outcome, error) {
 		return NothingToSkip, nil
 	case config.Values[copyDisableConfig] == "true":
 		return CopyDisabled, nil
-	case q.Requested:
+	case requested:
 		return Undecided, nil
 	}
-	if keepsAll, err := KeepsAllLocally(config.Values); keepsAll {
+	if keepsAll, err := keepsAllLocally(config.Values); keepsAll {
 		return FullLocalRetention, err
 	}
 	return Undecided, nil

@@ -191,7 +191,7 @@ func (all *exactStarts) readLogs(ctx context.Context) error {
 func (all *exactStarts) readConfigs(ctx context.Context) error {
 	configs, _ := lookup.TopicConfigs(ctx, all.leader, all.topics(), ConfigNames()...) // each topic has the error too
 	for _, s := range all.open {
-		switch against, err := s.byConfig(configs[s.Topic]); {
+		switch against, err := ByConfig(configs[s.Topic], s.Requested); {
 		case err != nil:
 			s.fail(err)
 		case against != Undecided:

@@ -92,7 +92,7 @@ func (q Question) rule(ctx context.Context, t *topic, log leaderLog) (Outcome, e
 		return EpochBoundary, err
 	}
 
-	if against, err := q.byConfig(t.lookUpConfig(ctx, q.Leader, q.Brokers)); against != Undecided {
+	if against, err := ByConfig(t.lookUpConfig(ctx, q.Leader, q.Brokers), q.Requested); against != Undecided {
 		return against, err
 	}
 

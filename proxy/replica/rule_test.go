@@ -123,7 +123,7 @@ func TestKeepsAllLocally(t *testing.T) {
 		{"1000", "-2", "-1", "1048576"}: false,
 		{"1000", "1000", "500", "499"}:  false,
 	} {
-		got, err := KeepsAllLocally(map[string]string{
+		got, err := keepsAllLocally(map[string]string{
 			"retention.ms": retentions[0], "local.retention.ms": retentions[1], "retention.bytes": retentions[2], "local.retention.bytes": retentions[3],
 		})
 		if got != want || err != nil {

@@ -93,9 +93,9 @@ func (c *Cluster) Describe(ctx context.Context, from kmsg.Requestor, topics []st
 type TopicConfig struct {
 	Err             error
 	Tiered, Unclean bool
-	// KeepsAllLocally: the local retention equals the retention.
-	KeepsAllLocally bool
-	SegmentBytes    int64
+	// Refusal is the outcome with which the rule for skips refuses every replica of the topic, or replica.Undecided.
+	Refusal      replica.Outcome
+	SegmentBytes int64
 }
 
 // Configs returns a config for each topic.
@@ -105,9 +105,9 @@ func (c *Cluster) Configs(ctx context.Context, topics []string) map[string]Topic
 	all := make(map[string]TopicConfig, len(configs))
 	for topic, config := range configs {
 		size, err := strconv.ParseInt(config.Values[segment], 10, 64)
-		keepsAll, _ := replica.KeepsAllLocally(config.Values) // It is true after an error.
+		refusal, _ := replica.ByConfig(config, false) // An error refuses too.
 		all[topic] = TopicConfig{
-			Err: cmp.Or(config.Err, err), SegmentBytes: size, KeepsAllLocally: keepsAll,
+			Err: cmp.Or(config.Err, err), SegmentBytes: size, Refusal: refusal,
 			Tiered: config.Values[tiered] == "true" && !codec.NeverTiered(topic), Unclean: config.Values[unclean] != "false",
 		}
 	}

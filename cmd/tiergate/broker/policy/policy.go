@@ -137,8 +137,8 @@ func (p Policy) Against(f *Facts) Reason {
 		return InSync
 	case f.Config.Err == nil && !f.Config.Tiered:
 		return NotTiered
-	case f.Config.Err == nil && f.Config.KeepsAllLocally && early != NotChosen: // The rule would refuse it, so nothing need wait.
-		return Reason(replica.FullLocalRetention.String())
+	case f.Config.Err == nil && f.Config.Refusal != replica.Undecided && early != NotChosen: // Nothing need wait for the rule.
+		return Reason(f.Config.Refusal.String())
 	case early != "":
 		return early
 	case f.Config.Err != nil || f.LeaderBytes < 0:

@@ -38,7 +38,7 @@ func TestPolicy(t *testing.T) {
 		"other topics":                {func(_ *Facts, p *Policy) { p.Topics = []string{"order"} }, NotChosen},
 		"excluded":                    {func(_ *Facts, p *Policy) { p.Topics, p.Excluded = []string{"*"}, []string{"order?"} }, NotChosen},
 		"not tiered":                  {func(f *Facts, _ *Policy) { f.Config.Tiered = false }, NotTiered},
-		"the default local retention": {func(f *Facts, _ *Policy) { f.Config.KeepsAllLocally, f.Pending = true, placement.Unknown }, "full_local_retention"},
+		"the default local retention": {func(f *Facts, _ *Policy) { f.Config.Refusal, f.Pending = replica.FullLocalRetention, placement.Unknown }, "full_local_retention"},
 		"unclean":                     {func(f *Facts, _ *Policy) { f.Config.Unclean = true }, Unclean},
 		"no config":                   {func(f *Facts, _ *Policy) { f.Config.Err = errors.New("denied") }, NotKnown},
 		"no size":                     {func(f *Facts, _ *Policy) { f.LeaderBytes = placement.Unknown }, NotKnown},

@@ -142,8 +142,11 @@ func (s *scene) describesUploads() {
 func TestTheLocalRetentionMustBeShorter(t *testing.T) {
 	const full = `"full_local_retention"`
 	runSkipCases(t, map[string]skipCase{
-		"the default":             {func(s *scene) { s.configs["local.retention.bytes"] = "-2" }, full, ""},
-		"the same value":          {func(s *scene) { s.configs["retention.bytes"] = s.configs["local.retention.bytes"] }, full, ""},
+		"the default":    {func(s *scene) { s.configs["local.retention.bytes"] = "-2" }, full, ""},
+		"the same value": {func(s *scene) { s.configs["retention.bytes"] = s.configs["local.retention.bytes"] }, full, ""},
+		"copying is disabled": {func(s *scene) { // Kafka then refuses a shorter one.
+			s.configs["local.retention.bytes"], s.configs["remote.log.copy.disable"] = "-2", "true"
+		}, `"copy_disabled"`, ""},
 		"shorter and still local": {func(s *scene) { s.local = s.start }, "", atX},
 	})
 }
