@@ -167,3 +167,18 @@ func TestInitCopiesWhatItCannotReferTo(t *testing.T) {
 	}
 	wantCommand(t, program.ExitOK, "\nOK", "check", "tiergate.yaml")
 }
+
+// A redirect makes /dev/stdin a regular file, but the service has another one.
+func TestInitDoesNotReferToADescriptor(t *testing.T) {
+	broker := clusterForHost(t)
+	file, err := os.Open("tls.properties")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	cfg, notes := initFile(t, "-b", broker, "--command-config", fmt.Sprintf("/dev/fd/%d", file.Fd()))
+	if cfg.Upstream.CommandConfig != "" || !strings.Contains(notes, "it is a file descriptor of this command") {
+		t.Errorf("command_config is %q, want none, and a note:\n%s", cfg.Upstream.CommandConfig, notes)
+	}
+	wantCommand(t, program.ExitOK, "\nOK", "check", "tiergate.yaml")
+}

@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 
 	"tiergate/config"
@@ -32,6 +33,9 @@ type Keys struct {
 	Copied error
 }
 
+// descriptor matches names that mean another file in each process, although a redirect makes them regular files.
+var descriptor = regexp.MustCompile(`^/(dev/stdin|(dev|proc/\w+)/fd/\d+)$`)
+
 // Refer returns upstream.command_config for a login from a properties file, so that its secrets stay in one place.
 // For other flags it is Translate, and so it is if the file would not give a service the same login.
 func Refer(l login.Login, f login.Flags) Keys {
@@ -43,6 +47,9 @@ func Refer(l login.Login, f login.Flags) Keys {
 	ofService, err := config.ReadCommandConfig(config.File(file))
 	if err == nil && Translate(ofService, f).YAML != translated.YAML {
 		err = errors.New("it depends on KAFKA_OPTS or on the working directory")
+	}
+	if descriptor.MatchString(file) {
+		err = errors.New("it is a file descriptor of this command")
 	}
 	if err != nil {
 		translated.Copied = err
