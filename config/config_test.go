@@ -337,7 +337,7 @@ func TestTypeFaults(t *testing.T) {
 		`f:2:35: upstream.bootstrap_servers[2]: invalid value (a mapping): want host:port, e.g. "kafka-0:9092"`)
 	f(with(t, `["127.0.0.1:29092"]`, `[]`), `f:2:22: upstream.bootstrap_servers: empty list: want at least one broker, better three`)
 	f("upstream: [kafka-0:9092]\n"+strings.SplitAfterN(readmeFile, "\n", 3)[2],
-		`f:1:11: upstream: invalid value (a list): want a mapping with the keys bootstrap_servers, metadata_refresh, hosts, connect_to, command_config, tls, sasl, send_proxy_protocol`)
+		`f:1:11: upstream: invalid value (a list): want a mapping with the keys bootstrap_servers, metadata_refresh, hosts, connect_to, command_config, tls, sasl, share_address, send_proxy_protocol`)
 	f(with(t, "earliest_pending_upload: auto", "earliest_pending_upload: on"),
 		`f:8:26: earliest_pending_upload: invalid value "on": want auto, metadata_topic, always or off`)
 	f(with(t, "earliest_pending_upload: auto", "earliest_pending_upload: true"),

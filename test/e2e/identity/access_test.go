@@ -313,6 +313,10 @@ func (a *access) hostACLs(t *testing.T) {
 	check("<nil>", "note: brokers see tiergate's address instead of a client's")
 	allowFrom("127.0.0.1")
 	check("exit status 2", `PROBLEM: an ACL allows the address that tiergate connects from, so it applies to clients on any host: ALLOW User:* from 127.0.0.1 to ALL on topic "*"`)
+	upstream := file["upstream"].(settings)
+	upstream["share_address"] = true
+	check("<nil>", "\nOK")
+	delete(upstream, "share_address")
 	delete(file, "listeners")
 	check("<nil>", "\nOK")
 }

@@ -48,13 +48,18 @@ func wantLine(t *testing.T, name string, lines []string, want string) {
 
 func TestOnlyAnACLThatAllowsTiergateIsAProblem(t *testing.T) {
 	own, other := netip.MustParseAddr("::1"), netip.MustParseAddr("10.0.0.7")
-	found := judgeHostACLs([]hostACL{
+	acls := []hostACL{
 		{text: "allows own", allows: true, host: netip.MustParseAddr("0:0:0:0:0:0:0:1")}, // as Java prints it
 		{text: "denies own", host: own},
 		{text: "allows other", allows: true, host: other},
 		{text: "denies other", host: other},
 		{text: "allows a name", allows: true},
-	}, []netip.Addr{own})
+	}
+	found := judgeHostACLs(acls, []netip.Addr{own}, false)
 	wantLine(t, "problems", found.problems, ": allows own;")
 	wantLine(t, "notes", found.notes, ": allows a name (and 3 more)")
+
+	found = judgeHostACLs(acls, []netip.Addr{own}, true)
+	wantLine(t, "problems with share_address", found.problems, "")
+	wantLine(t, "notes with share_address", found.notes, ": allows a name (and 4 more)")
 }

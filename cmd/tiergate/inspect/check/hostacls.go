@@ -51,14 +51,14 @@ func (b *Cluster) probeHostACLs(ctx context.Context, of *clusters.Cluster, a *au
 	case err != nil:
 		b.hostACLs.notes = []string{unchecked + err.Error()}
 	default:
-		b.hostACLs = judgeHostACLs(acls, a.own)
+		b.hostACLs = judgeHostACLs(acls, a.own, of.Upstream.ShareAddress)
 	}
 }
 
-func judgeHostACLs(acls []hostACL, own []netip.Addr) (found hostACLs) {
+func judgeHostACLs(acls []hostACL, own []netip.Addr, shared bool) (found hostACLs) {
 	var lent, others []string
 	for _, acl := range acls {
-		if acl.allows && slices.Contains(own, acl.host) {
+		if acl.allows && !shared && slices.Contains(own, acl.host) {
 			lent = append(lent, acl.text)
 		} else {
 			others = append(others, acl.text)
@@ -66,7 +66,8 @@ func judgeHostACLs(acls []hostACL, own []netip.Addr) (found hostACLs) {
 	}
 	if len(lent) > 0 {
 		found.problems = []string{fmt.Sprintf("an ACL allows the address that tiergate connects from, so it applies to clients on any host: %s; "+
-			"delete it, or let tiergate connect from an address that no ACL names, as a sidecar does if it dials the address of its pod",
+			"delete it, or let tiergate connect from an address that no ACL names, as a sidecar does if it dials the address of its pod. "+
+			"If such ACLs are meant for all clients of tiergate, set upstream.share_address: true",
 			andMore(slices.Sorted(slices.Values(lent))))}
 	}
 	if len(others) > 0 {
