@@ -26,7 +26,7 @@ States:
     inconsistent  as leader it stalls read_committed consumers, or gives them aborted records (needs --read)
     suspect       its log start is above the leader's, it counts records as uploaded that are not, or remote storage has a newer history
     unknown       it could not be checked: its broker is down, it is offline, or a permission is missing
-    building      it is empty and not in sync, and has not downloaded the leader epochs yet
+    building      it cannot be checked yet: it is not in sync, and is empty or has yet to download the leader epochs
     intact        it has the leader epochs of the whole log, and the remote log has all that it counts as uploaded
 
 With --json, each line is an object with the keys topic, partition, replica, leader, in_sync, log_start, local_log_start, end, lag, ` +
@@ -48,9 +48,9 @@ Examples:
 
 Exit codes:
 
-    0   no problem; replicas may be building or not in sync. Before Kafka 3.9, or with another metadata manager, the remote log is not checked
+    0   all replicas are intact, also those that still catch up. Before Kafka 3.9, or with another metadata manager, the remote log is not checked
     1   the configuration is invalid, no broker can be reached, or a topic or the node does not exist
-    2   a replica is neither intact nor building, a partition has no leader or has lost uploads, a remote log could not be checked, or this user may not describe all topics
+    2   a replica is not intact, a partition has no leader or has lost uploads, a remote log could not be checked, or this user may not describe all topics
     64  invalid command line`
 }
 

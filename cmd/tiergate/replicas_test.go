@@ -5,6 +5,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"io"
 	"strings"
 	"sync/atomic"
@@ -177,5 +178,42 @@ func TestWatchReadsTheMetadataOnce(t *testing.T) {
 	args := []string{"replicas", "-b", cluster.Addresses()[0], "-t", "clicks", "--watch", "--every", "100ms"}
 	if code := run(args, program.Stop{Soon: ctx, Now: ctx}, out, io.Discard); code != program.ExitOK || once == 0 || reads.Load() != once {
 		t.Errorf("exit code %d after %d lookups in the metadata topic, want 0 after the %d of one table\n%s", code, reads.Load(), once, out)
+	}
+}
+
+// A follower that Kafka has yet to build can still turn out damaged. One that only catches up has been checked.
+func TestReplicasThatAreNotInSync(t *testing.T) {
+	t.Parallel()
+	const unverified = "NOT VERIFIED: Kafka is still building 1 replica, such as orders-0 on node 1."
+	for name, c := range map[string]struct {
+		fill func(*tierlog.Log)
+		code int
+		want []string
+	}{
+		"empty":                        {func(*tierlog.Log) {}, program.ExitIncomplete, []string{unverified, "1 building, 8 intact; 1 not in sync."}},
+		"below the leader's local log": {func(l *tierlog.Log) { l.Append(2999) }, program.ExitIncomplete, []string{unverified}},
+		"downloading the leader epochs": {func(l *tierlog.Log) {
+			l.Append(3000)
+			l.Upload(2999)
+			l.DeleteLocal(3000)
+			l.LoseEpochs()
+		}, program.ExitIncomplete, []string{unverified}},
+		"catching up": {func(l *tierlog.Log) { l.Append(3000) }, program.ExitOK, []string{"9 replicas: 9 intact; 1 not in sync."}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			cluster := startSim(t, sim.Options{Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled})
+			follower := tierlog.New(0)
+			follower.SetRemoteStorage(codec.RemoteStorageEnabled)
+			c.fill(follower)
+			err := errors.Join(cluster.MoveLeader("orders", 0, 0), cluster.SetReplica("orders", 0, 1, follower), cluster.SetOutOfSync("orders", 0, 1))
+			if err != nil {
+				t.Fatal(err)
+			}
+			wantReplicas(t, cluster, []string{"-t", "orders"}, c.code, c.want...)
+			wantReplicas(t, cluster, []string{"-t", "orders", "--node", "2"}, program.ExitOK, "3 intact; 0 not in sync.")
+			if c.code != program.ExitOK {
+				wantReplicas(t, cluster, []string{"-t", "orders", "--json"}, c.code, `"state":"building","damaged":null,"reason":"no_epochs"`)
+			}
+		})
 	}
 }

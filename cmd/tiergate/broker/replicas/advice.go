@@ -174,7 +174,7 @@ func (r report) uncheckedTransactions() []string {
 
 // notices are the problems and warnings that are not about one replica.
 func (r report) notices() []string {
-	lines := slices.Concat(r.leaderless(), r.uncheckedTransactions(), r.uncheckedRemoteLogs())
+	lines := slices.Concat(r.leaderless(), r.unverified(), r.uncheckedTransactions(), r.uncheckedRemoteLogs())
 	if topics := r.hidden.Topics; len(topics) > 0 {
 		names := strings.Join(topics[:min(len(topics), namesListed)], ", ")
 		if len(topics) > namesListed {

@@ -190,7 +190,7 @@ func (r report) printJSON(w, stderr io.Writer) error {
 		if i == 0 {
 			line.Next = r.steps()
 		}
-		if one.State != survey.Suspect && one.State != survey.Unknown {
+		if one.State != survey.Suspect && one.State != survey.Unknown && !one.isBuilding() {
 			line.Damaged = new(one.State == survey.Damaged || one.lacksMetadata() || one.isAboutRemoteLog())
 		}
 		if one.hasGap() {

@@ -80,7 +80,7 @@ type report struct {
 
 func (r report) isComplete() bool {
 	needsAction := func(one row) bool {
-		return one.isProblem() || one.lacksLeader() || one.lacksUploads() || one.of.LacksRemoteLogCheck()
+		return one.isProblem() || one.isBuilding() || one.lacksLeader() || one.lacksUploads() || one.of.LacksRemoteLogCheck()
 	}
 	return !r.hidden.Any() && len(r.leaderlessInternal) == 0 && !r.noQuorum && !slices.ContainsFunc(r.rows, needsAction)
 }
@@ -168,6 +168,7 @@ func (c *Options) request(ctx context.Context, client *bootstrap.Client, earlier
 		found.noQuorum = lacksQuorum(ctx, client.Broker(int(witness)), opts.Timeout)
 	}
 	for _, p := range found.partitions {
+		markBuilding(p)
 		for _, r := range p.Replicas {
 			if c.Node == nil || r.Node == *c.Node {
 				found.rows = append(found.rows, row{r, p})
