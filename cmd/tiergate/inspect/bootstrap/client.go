@@ -242,10 +242,7 @@ func (c *Client) dialTLS(ctx context.Context, network, address string) (net.Conn
 	defer func() { _ = conn.SetDeadline(time.Time{}) }()
 	if err := secured.HandshakeContext(ctx); err != nil {
 		_ = conn.Close()
-		if errors.Is(err, tcp.ErrClosedAtOnce) || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, context.DeadlineExceeded) {
-			err = fmt.Errorf("%w%s", err, tlsgroup.Hint(c.security.Names.Groups))
-		}
-		return nil, err
+		return nil, c.explainHandshake(err)
 	}
 	verifiesHost := !c.fromFile && !c.login.TLS.AnyHost && !c.login.TLS.Insecure
 	if verifiesHost && secured.ConnectionState().PeerCertificates[0].VerifyHostname(host) != nil {
@@ -253,6 +250,20 @@ func (c *Client) dialTLS(ctx context.Context, network, address string) (net.Conn
 	}
 	// A forwarder that ends TLS finds out only now that its broker is down.
 	return c.unconfirmed(secured), nil
+}
+
+// explainHandshake adds the likely causes to the error of a TLS handshake that got no response.
+func (c *Client) explainHandshake(err error) error {
+	switch {
+	case errors.Is(err, tcp.ErrClosedAtOnce):
+		return fmt.Errorf("%w%s", err, tlsgroup.Hint(c.security.Names.Groups))
+	case errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, context.DeadlineExceeded):
+		err = fmt.Errorf("%w; the port accepts connections, but does not respond: the broker may be frozen or overloaded", err)
+		if groups := c.security.Names.Groups; groups != "" {
+			return fmt.Errorf("%w; if it does serve other clients, and is behind a router, try %s", err, groups)
+		}
+	}
+	return err
 }
 
 // OnBrokerConnect implements kgo.HookBrokerConnect.

@@ -4,8 +4,11 @@
 package bootstrap
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -30,5 +33,27 @@ func TestRefusedUser(t *testing.T) {
 		if got := c.Explain(err).Error(); got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
+	}
+}
+
+// The kernel accepts the connections of a frozen broker, as it does for a listener that nobody reads.
+func TestHandshakeWithAFrozenBroker(t *testing.T) {
+	frozen, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer frozen.Close()
+	client, err := Open(t.Context(), []string{frozen.Addr().String()}, login.Flags{TLS: true}, Options{Software: "test", Timeout: time.Minute})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	defer cancel()
+	_, err = client.dialTLS(ctx, "tcp", frozen.Addr().String())
+	const want = "context deadline exceeded; the port accepts connections, but does not respond: the broker may be frozen or overloaded; " +
+		"if it does serve other clients, and is behind a router, try --tls-groups X25519,P-256,P-384"
+	if err == nil || err.Error() != want {
+		t.Errorf("got  %v\nwant %s", err, want)
 	}
 }
