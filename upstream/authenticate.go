@@ -44,6 +44,7 @@ func (c *Cluster) authentication() ([]kgo.Opt, error) {
 
 func (c *Cluster) loginRefused(refused *lockout.Error) {
 	c.logRefusal(refused)
+	go c.releaseIfRefused(refused)
 	if at, ok := refused.SecondOpinionAt(); ok {
 		go c.loginElsewhere(at)
 	}

@@ -44,6 +44,8 @@ type Cluster struct {
 	routes  *routes
 	tiered  map[string]struct{} // Options.TieredTopics
 
+	password *ownPassword
+
 	lists     *cache.Loading[listKind, error]
 	statuses  *cache.Loading[string, codec.RemoteStorage] // by topic, as looked up
 	lastKnown *cache.Loading[string, codec.RemoteStorage] // by topic, for when lookups fail; only Put and Get
@@ -89,6 +91,7 @@ func newCluster(opts Options, now func() time.Time) (*Cluster, error) {
 		tiered: make(map[string]struct{}, len(opts.TieredTopics)),
 		wanted: make(chan struct{}, 1),
 	}
+	c.opts.SASL, c.password = watchPassword(opts.SASL)
 	for _, topic := range opts.TieredTopics {
 		c.tiered[topic] = struct{}{}
 	}

@@ -58,7 +58,7 @@ func (c *Cluster) lastingLoginFailure(err error) error {
 		return fmt.Errorf("the login of the service client is refused, so correct upstream.sasl: %w", err)
 	}
 	// A broker that restarts also hangs up, but the service client has had a broker list before that.
-	if last := c.refusedBy.Load(); last != nil && isLoginError(*last) && c.opts.SASL == nil && !c.listed.Load() {
+	if last := c.refusedBy.Load(); last != nil && IsLoginError(*last) && c.opts.SASL == nil && !c.listed.Load() {
 		return fmt.Errorf("the brokers want a login, so give the service client one with upstream.sasl: %w", err)
 	}
 	return nil

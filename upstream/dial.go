@@ -188,7 +188,7 @@ func (c *Cluster) asGuess(conn net.Conn, nodeID int32) *nodeConn {
 // hangs.
 func (c *Cluster) listForUnknown(ctx context.Context) error {
 	last := c.refusedBy.Load()
-	if last == nil || !isLoginError(*last) {
+	if last == nil || !IsLoginError(*last) {
 		return c.BrokerList(ctx)
 	}
 	ctx, cancel := context.WithTimeout(ctx, guessAfter)
@@ -206,7 +206,7 @@ func (c *Cluster) listForUnknown(ctx context.Context) error {
 // reads the broker list once its client has logged in: see nodeConn.Verify. A wrong guess costs the client its
 // connection, so no other failure is a reason to guess.
 func (c *Cluster) dialUnknown(ctx context.Context, nodeID int32, refreshed error) (net.Conn, error) {
-	lacksLogin := isLoginError(refreshed)
+	lacksLogin := IsLoginError(refreshed)
 	if lacksLogin && c.mayGuess() {
 		conn, err := c.dialAny(ctx)
 		if err == nil {

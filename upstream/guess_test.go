@@ -33,7 +33,7 @@ func TestBrokerRespondsAlthoughTheLoginFails(t *testing.T) {
 			c := newTestCluster(t, Options{BootstrapServers: []string{refusing(t), live, refusing(t)}, Security: tc.security}, clock.now)
 			for range 4 {
 				clock.pass(time.Hour)
-				if err := c.BrokerList(testContext(t)); !isLoginError(err) {
+				if err := c.BrokerList(testContext(t)); !IsLoginError(err) {
 					t.Errorf("got %v, want the error of a login", err)
 				}
 				if err := c.Ready(); err != nil {

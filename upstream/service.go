@@ -211,7 +211,8 @@ type loginError struct{ error }
 
 func (e loginError) Unwrap() error { return e.error }
 
-func isLoginError(err error) bool { return errors.As(err, new(loginError)) }
+// IsLoginError reports whether a broker was reached, but has returned no broker list for lack of a valid login.
+func IsLoginError(err error) bool { return errors.As(err, new(loginError)) }
 
 // explain replaces a failed dial or a timeout with the recent failures of all brokers. The service client reports
 // only the last broker that it tried, and after a timeout not even that one.

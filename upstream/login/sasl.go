@@ -63,6 +63,8 @@ type SASL struct {
 	Username string
 	// Password returns the password of Username, or the client secret.
 	Password func() (string, error)
+	// OnAccepted is called with a password that a broker or the token endpoint has accepted. It may be nil.
+	OnAccepted func(password string)
 	// TokenFile contains a token for OAUTHBEARER. It is read for every authentication, so another program can renew
 	// it. If TokenFile is empty, TokenEndpoint issues the tokens.
 	TokenFile string
@@ -138,19 +140,17 @@ func (s *SASL) fingerprintOf(secret string) lockout.Fingerprint {
 func (s *SASL) mechanism() (sasl.Mechanism, error) {
 	switch s.Mechanism {
 	case Plain:
-		return plain.Plain(func(context.Context) (plain.Auth, error) {
-			password, err := s.password()
-			return plain.Auth{User: s.Username, Pass: password}, err
-		}), nil
+		return passwordMechanism{s, func(password string) sasl.Mechanism {
+			return plain.Auth{User: s.Username, Pass: password}.AsMechanism()
+		}}, nil
 	case ScramSHA256, ScramSHA512:
-		auth := func(context.Context) (scram.Auth, error) {
-			password, err := s.password()
-			return scram.Auth{User: s.Username, Pass: password, IsToken: s.DelegationToken}, err
-		}
-		if s.Mechanism == ScramSHA256 {
-			return scram.Sha256(auth), nil
-		}
-		return scram.Sha512(auth), nil
+		return passwordMechanism{s, func(password string) sasl.Mechanism {
+			auth := scram.Auth{User: s.Username, Pass: password, IsToken: s.DelegationToken}
+			if s.Mechanism == ScramSHA256 {
+				return auth.AsSha256Mechanism()
+			}
+			return auth.AsSha512Mechanism()
+		}}, nil
 	case OAuthBearer:
 		token := s.issuedToken()
 		if s.TokenFile != "" {
@@ -233,6 +233,7 @@ func (e endpoint) Token() (*oauth2.Token, error) {
 	if err := guarded.Login(ctx, request); err != nil {
 		return nil, err
 	}
+	e.of.accepted(secret)
 	if token.Expiry.IsZero() {
 		token.Expiry = time.Now() // zero would mean that it never expires
 	}

@@ -58,8 +58,8 @@ func (p refusedProxy) exercise(t *testing.T) {
 	t.Helper()
 	p.awaitMetric(t, func(n float64) bool { return n >= 4 }, brokerLists, `result="failed"`)
 	must(t, p.Configure(fmt.Sprintf(p.config, 2)))
-	wantText(t, "reload", fmt.Sprint(p.Reload(t.Context())), "the new settings of upstream do not work")
-	must(t, p.Configure(fmt.Sprintf(p.config, 1)))
+	must(t, p.Reload(t.Context())) // The previous login is refused too.
+	p.awaitMetric(t, func(n float64) bool { return n >= 1 }, brokerLists, `result="failed"`)
 	value(p.Get(t.Context(), "/status"))(t)
 }
 
@@ -139,4 +139,7 @@ func (o *oracle) wrongPassword(t *testing.T) {
 	t.Logf("%d failures", failures)
 	must(t, security.AddScramUser(t.Context(), o.Cluster, "scram", "wrong"))
 	p.recovers(t)
+
+	o.write(t, "scram-password", []byte("mistyped"))
+	wantText(t, "reload", fmt.Sprint(p.Reload(t.Context())), "the new password is refused, and the previous one works")
 }

@@ -171,7 +171,10 @@ func (e *Error) SecondOpinionAt() (at time.Time, ok bool) {
 	return e.Until.Add(-headStart), e.failure == Counted && e.server != issuer
 }
 
+// IsCurrent reports whether the next login would use the same secret. It reads the secret's file.
+func (e *Error) IsCurrent() bool { return e.secret.Reread() == e.secret.Fingerprint }
+
 // stillPaused reports whether a login would be withheld now. It reads the secret's file.
 func (e *Error) stillPaused() bool {
-	return e.secret.paused(e.server) != nil && e.secret.Reread() == e.secret.Fingerprint
+	return e.secret.paused(e.server) != nil && e.IsCurrent()
 }

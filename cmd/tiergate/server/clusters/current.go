@@ -67,6 +67,9 @@ func (c *Current) Load() *Set { return c.set.Load() }
 // last step that can fail. Calls must not overlap.
 func (c *Current) Replace(ctx context.Context, cfg *config.Config, apply func(*Set) error) error {
 	old := c.Load()
+	if err := old.checkPasswords(ctx, cfg); err != nil {
+		return err
+	}
 	next, err := c.prepare(cfg, old)
 	if err != nil {
 		return err
@@ -87,6 +90,7 @@ func (c *Current) Replace(ctx context.Context, cfg *config.Config, apply func(*S
 		next.closeExcept(old)
 		return err
 	}
+	next.releasePasswords()
 	next.watchTLS()
 	c.set.Store(next)
 	old.closeExcept(next)

@@ -4,6 +4,7 @@
 package clusters
 
 import (
+	"context"
 	"log/slog"
 
 	"tiergate/cmd/tiergate/server/certs"
@@ -25,16 +26,20 @@ func (s *Set) setHosts(store *certs.Store, cfg *config.Config) {
 	}
 }
 
-// CheckSuccessor returns an error if a new process would replace a working certificate with one that clients refuse.
-// That process cannot know the certificates in use. It reports all other faults itself, because it may be a version
-// that accepts more.
-func (s *Set) CheckSuccessor(load func() (*config.Config, error)) error {
-	if !s.TLS.HasServers() {
+// CheckSuccessor returns an error if a new process would replace a working certificate or password with one that is
+// refused. That process cannot know those in use. It reports all other faults itself, because it may be a version that
+// accepts more.
+func (s *Set) CheckSuccessor(ctx context.Context, load func() (*config.Config, error)) error {
+	hasLogin := s.find(func(c *Cluster) bool { return c.Upstream.SASL != nil }) != nil
+	if !s.TLS.HasServers() && !hasLogin {
 		return nil
 	}
 	cfg, err := load()
 	if err != nil {
 		return nil
+	}
+	if err := s.checkPasswords(ctx, cfg); err != nil || !s.TLS.HasServers() {
+		return err
 	}
 	store, err := certs.New(cfg, slog.New(slog.DiscardHandler), nil)
 	if err != nil {

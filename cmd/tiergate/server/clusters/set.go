@@ -171,12 +171,19 @@ func (s *Set) reachable(ctx context.Context, old *Set) error {
 		return before != nil && before.Client != c.Client && before.Brokers.Ready() == nil
 	})
 
+	// A client stays ready for a while after it has lost its brokers, so only a request shows what it can do now.
+	oldErrs := old.List(ctx, func(o *Cluster) bool {
+		i := slices.IndexFunc(s.Clusters, func(c *Cluster) bool { return c.Name == o.Name })
+		return i >= 0 && errs[i] != nil
+	})
 	for i, c := range s.Clusters {
-		if errs[i] == nil || c.Brokers.Ready() != nil || previous(c).Upstream.SASL != nil {
+		if errs[i] == nil {
 			continue
 		}
-		// If the brokers require a login and tiergate had none, reaching them is all that the previous client did.
-		if cmp.Or(old.List(ctx, func(o *Cluster) bool { return o.Name == c.Name })...) != nil {
+		oldErr := oldErrs[slices.Index(old.Clusters, previous(c))]
+		// Without a valid login, reaching the brokers is all that the previous client does.
+		losesBrokers := upstream.IsLoginError(oldErr) && c.Brokers.Ready() != nil
+		if oldErr != nil && !losesBrokers {
 			errs[i] = nil
 		}
 	}

@@ -177,6 +177,7 @@ func (g *Gateway) reload(ctx context.Context) error {
 func (g *Gateway) failed(message string, err error) error {
 	g.changes.succeeded.Set(0)
 	g.log.Error(message, "error", err)
+	g.Current().KeepPasswords(g.log)
 	g.changes.end(err.Error())
 	return err
 }
@@ -230,7 +231,7 @@ func (g *Gateway) upgrade(ctx context.Context, admin net.Listener) error {
 	const failure = "the upgrade failed: no new process has taken over; this one continues to serve clients"
 	g.changes.begin()
 	s := g.Current()
-	if err := s.CheckSuccessor(g.opts.Load); err != nil {
+	if err := s.CheckSuccessor(ctx, g.opts.Load); err != nil {
 		return g.failed(failure, err)
 	}
 	g.log.Info("starting a new process, which takes over the listening sockets")

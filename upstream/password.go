@@ -1,0 +1,153 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package upstream
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"tiergate/upstream/login"
+	"tiergate/upstream/login/lockout"
+)
+
+// ownPassword is the password or client secret of tiergate's own login. It is read for every login, so an edit of its file
+// takes effect without a reload. A failed reload must leave a working login, so it can make the last accepted password
+// stand in for the file.
+type ownPassword struct {
+	read func() (string, error)
+
+	mu sync.Mutex
+	// accepted is the password of the last successful login, or empty.
+	accepted string
+	// overruled is the content for which accepted stands in, or nil. A file that cannot be read counts as empty.
+	overruled *string
+}
+
+// watchPassword returns a copy of s whose logins use the returned password. s may be nil.
+func watchPassword(s *login.SASL) (*login.SASL, *ownPassword) {
+	if s == nil || s.Password == nil {
+		return s, &ownPassword{read: func() (string, error) { return "", nil }}
+	}
+	p := &ownPassword{read: s.Password}
+	watched := *s
+	watched.Password = p.next
+	watched.OnAccepted = p.accept
+	return &watched, p
+}
+
+// next returns the password for the next login.
+func (p *ownPassword) next() (string, error) {
+	content, err := p.read()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.overruled != nil && *p.overruled == content {
+		return p.accepted, nil
+	}
+	return content, err
+}
+
+func (p *ownPassword) accept(accepted string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if accepted != p.accepted {
+		p.accepted = accepted
+		p.overruled = nil
+	}
+}
+
+func (p *ownPassword) lastAccepted() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.accepted
+}
+
+// KeepPassword makes logins use the last accepted password in place of what its file has now. That lasts until the file
+// changes again, the kept password is refused, or ReleasePassword is called. It reads the file, and reports whether the
+// two differ.
+func (c *Cluster) KeepPassword() bool {
+	p := c.password
+	content, _ := p.read()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.accepted == "" || p.accepted == content {
+		return false
+	}
+	p.overruled = &content
+	return true
+}
+
+// ReleasePassword ends the effect of KeepPassword. It never blocks.
+func (c *Cluster) ReleasePassword() {
+	c.password.mu.Lock()
+	defer c.password.mu.Unlock()
+	c.password.overruled = nil
+}
+
+// releaseIfRefused gives a kept password up, because the brokers may have the file's password by now. A late refusal of
+// the file's password changes nothing.
+func (c *Cluster) releaseIfRefused(refused *lockout.Error) {
+	if refused.IsCurrent() {
+		c.ReleasePassword()
+	}
+}
+
+// CheckPassword returns an error if the password has changed since the last successful login, the new one is refused, and
+// the previous one still works. Open connections do not show that, because they have logged in already. It causes at most
+// one refused login for each of the two passwords, and respects their pauses. It blocks until ctx ends at the latest.
+func (c *Cluster) CheckPassword(ctx context.Context) error {
+	previous := c.password.lastAccepted()
+	changed, err := c.password.read()
+	if err != nil || previous == "" || changed == previous {
+		return nil // Loading the configuration reports a file that cannot be read.
+	}
+	err = c.tryPassword(ctx, changed)
+	if err == nil {
+		c.password.accept(changed)
+	}
+	if !isRefusal(err) || c.tryPassword(ctx, previous) != nil {
+		return nil
+	}
+	return fmt.Errorf("the new password is refused, and the previous one works: %w", err)
+}
+
+// tryPassword logs in at one broker after the other, until the password is accepted or refused. It uses a cluster of its
+// own, so that it gets no cached token, and its refusal does not count as one of the service client.
+func (c *Cluster) tryPassword(ctx context.Context, secret string) error {
+	opts := c.opts
+	opts.Logger = nil
+	opts.Registerer = nil
+	opts.TieredOffsets = TieredOffsetsOff
+	opts.SASL = new(*opts.SASL)
+	opts.SASL.Password = func() (string, error) { return secret, nil }
+	trial, err := newCluster(opts, c.now)
+	if err != nil {
+		return err
+	}
+	defer trial.Close()
+
+	addresses := c.seeds()
+	for _, node := range c.nodes.Snapshot() {
+		if !slices.Contains(addresses, node.Address()) {
+			addresses = append(addresses, node.Address())
+		}
+	}
+	for _, address := range addresses {
+		_, err = trial.brokerListOf(ctx, address)
+		if err == nil || isRefusal(err) || ctx.Err() != nil {
+			break
+		}
+	}
+	return err
+}
+
+// isRefusal reports whether a broker or a token endpoint has refused the secret, now or before the current pause.
+func isRefusal(err error) bool {
+	paused, ok := errors.AsType[*lockout.Error](err)
+	return ok && paused.Refused || errors.Is(err, kerr.SaslAuthenticationFailed)
+}

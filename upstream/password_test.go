@@ -1,0 +1,55 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package upstream
+
+import (
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"sync/atomic"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/upstream/login"
+)
+
+// The service client has a token, so only a request to the endpoint shows whether a new client secret works.
+func TestCheckOfAClientSecret(t *testing.T) {
+	var valid, inFile atomic.Pointer[string]
+	valid.Store(new("first"))
+	inFile.Store(new("first"))
+	endpoint := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		if _, secret, _ := r.BasicAuth(); secret != *valid.Load() {
+			w.WriteHeader(http.StatusUnauthorized)
+			_, _ = io.WriteString(w, `{"error": "invalid_client"}`)
+			return
+		}
+		_, _ = io.WriteString(w, `{"access_token": "token", "expires_in": 3600}`)
+	}))
+	defer endpoint.Close()
+	k := newKafka(t)
+	for _, key := range []kmsg.Key{kmsg.SASLHandshake, kmsg.SASLAuthenticate} {
+		k.ControlKey(int16(key), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			k.KeepControl()
+			return req.ResponseKind(), nil, true
+		})
+	}
+	read := func() (string, error) { return *inFile.Load(), nil }
+	c := clusterWith(t, k, &login.SASL{Mechanism: login.OAuthBearer, Username: "id", TokenEndpoint: endpoint.URL, Password: read})
+	if err := c.BrokerList(testContext(t)); err != nil {
+		t.Fatal(err)
+	}
+
+	inFile.Store(new("wrong"))
+	if err := c.CheckPassword(testContext(t)); !isRefusal(err) {
+		t.Errorf("a wrong secret: got %v, want a refusal", err)
+	}
+	valid.Store(new("second"))
+	inFile.Store(new("second"))
+	if err := c.CheckPassword(testContext(t)); err != nil || c.KeepPassword() {
+		t.Errorf("a rotated secret: got %v, want it in use", err)
+	}
+}
