@@ -63,7 +63,7 @@ listeners: [{name: clients, bootstrap: %q, nodes: "127.0.0.1:%d-%[4]d", advertis
 	return d
 }
 
-func (d *directory) authenticate(req kmsg.Request) (kmsg.Response, error, bool) {
+func (d *directory) authenticate(req kmsg.Request) (kmsg.Response, error, bool) { //nolint:revive // kfake chooses the order.
 	d.brokers.KeepControl()
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -80,7 +80,7 @@ func (d *directory) authenticate(req kmsg.Request) (kmsg.Response, error, bool) 
 	return resp, nil, true
 }
 
-func (d *directory) metadata(kmsg.Request) (kmsg.Response, error, bool) {
+func (d *directory) metadata(kmsg.Request) (kmsg.Response, error, bool) { //nolint:revive // kfake chooses the order.
 	d.brokers.KeepControl()
 	d.mu.Lock()
 	defer d.mu.Unlock()

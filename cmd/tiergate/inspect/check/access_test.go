@@ -55,11 +55,11 @@ func TestOnlyAnACLThatAllowsTiergateIsAProblem(t *testing.T) {
 		{text: "denies other", host: other},
 		{text: "allows a name", allows: true},
 	}
-	found := judgeHostACLs(acls, []netip.Addr{own}, false)
+	found := judgeHostACLs(acls, []netip.Addr{own})
 	wantLine(t, "problems", found.problems, ": allows own;")
 	wantLine(t, "notes", found.notes, ": allows a name (and 3 more)")
 
-	found = judgeHostACLs(acls, []netip.Addr{own}, true)
+	found = judgeHostACLs(acls, nil)
 	wantLine(t, "problems with share_address", found.problems, "")
 	wantLine(t, "notes with share_address", found.notes, ": allows a name (and 4 more)")
 }

@@ -50,15 +50,18 @@ func (b *Cluster) probeHostACLs(ctx context.Context, of *clusters.Cluster, a *au
 		b.hostACLs.notes = []string{unchecked + "grant DESCRIBE on the cluster to the service client, or read the ACLs with kafka-acls.sh --list"}
 	case err != nil:
 		b.hostACLs.notes = []string{unchecked + err.Error()}
+	case of.Upstream.ShareAddress:
+		b.hostACLs = judgeHostACLs(acls, nil)
 	default:
-		b.hostACLs = judgeHostACLs(acls, a.own, of.Upstream.ShareAddress)
+		b.hostACLs = judgeHostACLs(acls, a.own)
 	}
 }
 
-func judgeHostACLs(acls []hostACL, own []netip.Addr, shared bool) (found hostACLs) {
+// judgeHostACLs reports a problem if an ACL allows one of the addresses own, and a note for all other ACLs.
+func judgeHostACLs(acls []hostACL, own []netip.Addr) (found hostACLs) {
 	var lent, others []string
 	for _, acl := range acls {
-		if acl.allows && !shared && slices.Contains(own, acl.host) {
+		if acl.allows && slices.Contains(own, acl.host) {
 			lent = append(lent, acl.text)
 		} else {
 			others = append(others, acl.text)
