@@ -84,8 +84,10 @@ func (b *bench) faults() []fault {
 			begin: func(context.Context) error { return b.certify("third", 10) }, end: renew,
 		},
 		{
-			name: "certificate has expired", metric: daysLeft, alert: "TiergateCertificateExpired", also: []string{"TiergateConnectionsRefused"},
-			log: "a certificate has expired", status: "expired",
+			name: "certificate has expired", metric: daysLeft, alert: "TiergateCertificateExpired",
+			// A renewal must be valid, so this certificate first expires soon.
+			also: []string{"TiergateCertificateExpires", "TiergateConnectionsRefused"},
+			log:  "a certificate has expired", status: "expired",
 			begin: func(context.Context) error { return b.certifyFor("fourth", 30*time.Second) }, end: renew,
 		},
 		{
