@@ -54,14 +54,14 @@ func (r resource) covers(other resource) bool {
 }
 
 // sample returns a single resource that shows which permissions apply to all of r. It need not exist, because brokers
-// check permissions first. The hyphen keeps it out of ACLs for longer prefixes, such as "tiergate".
+// check permissions first. Its name stays out of ACLs for longer prefixes, such as "tiergate" or, after "orders", "orders-".
 func (r resource) sample() resource {
 	const madeUp = "-tiergate-check"
 	switch {
 	case r.isWildcard():
 		return resource{kind: r.kind, name: madeUp}
 	case r.prefixed:
-		return resource{kind: r.kind, name: r.name + madeUp}
+		return resource{kind: r.kind, name: r.name + "Z9" + madeUp}
 	}
 	return r
 }

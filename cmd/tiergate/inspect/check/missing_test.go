@@ -149,3 +149,15 @@ func TestACLCommandsAreNotWrapped(t *testing.T) {
 		}
 	}
 }
+
+// Another user's ACL for a longer prefix must not make a whole prefix seem denied. With allow.everyone.if.no.acl.found, the
+// grant for that prefix would lock the other users out.
+func TestSampleAvoidsLongerPrefixes(t *testing.T) {
+	for _, prefix := range []string{"orders-", "orders.", "orders_", "orders0", "orderst"} {
+		whole := resource{kind: kmsg.ACLResourceTypeTopic, name: "orders", prefixed: true}
+		longer := resource{kind: kmsg.ACLResourceTypeTopic, name: prefix, prefixed: true}
+		if sample := whole.sample(); !whole.covers(sample) || longer.covers(sample) {
+			t.Errorf("the sample %v is not only in %v, beside %v", sample, whole, longer)
+		}
+	}
+}
