@@ -89,11 +89,19 @@ func (c *Cluster) ReleasePassword() {
 	c.password.overruled = nil
 }
 
-// releaseIfRefused gives a kept password up, because the brokers may have the file's password by now. A late refusal of
-// the file's password changes nothing.
+// releaseIfRefused gives a refused password up for good, because the brokers may have the file's password by now. A late
+// refusal of the file's password changes nothing.
 func (c *Cluster) releaseIfRefused(refused *lockout.Error) {
-	if refused.IsCurrent() {
-		c.ReleasePassword()
+	if !refused.IsCurrent() {
+		return
+	}
+	p := c.password
+	current, _ := p.next()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.overruled = nil
+	if current == p.accepted {
+		p.accepted = ""
 	}
 }
 
@@ -106,19 +114,29 @@ func (c *Cluster) CheckPassword(ctx context.Context) error {
 	if err != nil || previous == "" || changed == previous {
 		return nil // Loading the configuration reports a file that cannot be read.
 	}
-	err = c.tryPassword(ctx, changed)
+	addresses := c.seeds()
+	for _, node := range c.nodes.Snapshot() {
+		if !slices.Contains(addresses, node.Address()) {
+			addresses = append(addresses, node.Address())
+		}
+	}
+	responding, err := c.tryPassword(ctx, changed, addresses...)
 	if err == nil {
 		c.password.accept(changed)
 	}
-	if !isRefusal(err) || c.tryPassword(ctx, previous) != nil {
+	if !isRefusal(err) {
+		return nil
+	}
+	// A silent broker must not use up the time again.
+	if _, previousErr := c.tryPassword(ctx, previous, responding); previousErr != nil {
 		return nil
 	}
 	return fmt.Errorf("the new password is refused, and the previous one works: %w", err)
 }
 
-// tryPassword logs in at one broker after the other, until the password is accepted or refused. It uses a cluster of its
-// own, so that it gets no cached token, and its refusal does not count as one of the service client.
-func (c *Cluster) tryPassword(ctx context.Context, secret string) error {
+// tryPassword logs in at one address after the other, until the password is accepted or refused, and returns the last one.
+// It uses a cluster of its own, so that it gets no cached token, and its refusal does not count as one of the service client.
+func (c *Cluster) tryPassword(ctx context.Context, secret string, addresses ...string) (last string, err error) {
 	opts := c.opts
 	opts.Logger = nil
 	opts.Registerer = nil
@@ -127,23 +145,17 @@ func (c *Cluster) tryPassword(ctx context.Context, secret string) error {
 	opts.SASL.Password = func() (string, error) { return secret, nil }
 	trial, err := newCluster(opts, c.now)
 	if err != nil {
-		return err
+		return "", err
 	}
 	defer trial.Close()
 
-	addresses := c.seeds()
-	for _, node := range c.nodes.Snapshot() {
-		if !slices.Contains(addresses, node.Address()) {
-			addresses = append(addresses, node.Address())
-		}
-	}
-	for _, address := range addresses {
-		_, err = trial.brokerListOf(ctx, address)
+	for _, last = range addresses {
+		_, err = trial.brokerListOf(ctx, last)
 		if err == nil || isRefusal(err) || ctx.Err() != nil {
 			break
 		}
 	}
-	return err
+	return last, err
 }
 
 // isRefusal reports whether a broker or a token endpoint has refused the secret, now or before the current pause.

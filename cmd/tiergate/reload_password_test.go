@@ -31,6 +31,8 @@ type directory struct {
 	// sent has the password of each login.
 	sent    []string
 	hangsUp bool
+	// After a login with closesAfter, the broker closes connections until it gets another login.
+	closesAfter string
 }
 
 // startDirectory starts tiergate with the password "first", which is in the file that key names.
@@ -70,6 +72,9 @@ func (d *directory) authenticate(req kmsg.Request) (kmsg.Response, error, bool) 
 	login := req.(*kmsg.SASLAuthenticateRequest)
 	password := strings.TrimPrefix(string(login.SASLAuthBytes), "\x00gate\x00")
 	d.sent = append(d.sent, password)
+	if d.closesAfter != "" && slices.Contains(d.sent, d.closesAfter) {
+		d.hangsUp = password == d.closesAfter
+	}
 	if password == d.password {
 		login.SASLAuthBytes = []byte("\x00gate\x00builtin")
 		return nil, nil, false
@@ -169,6 +174,19 @@ func TestReloadKeepsAWorkingUser(t *testing.T) {
 	d := startDirectory(t, "command_config")
 	saveAs(t, filepath.Join(filepath.Dir(d.file()), "secret"), "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n"+
 		`sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username="other" password="wrong";`)
+	d.wantReload(t, "the new settings of upstream do not work", 1)
+	d.awaitLogin(t, "first")
+}
+
+// The previous client must log in anew during the reload, as it does at a broker to which it has no connection.
+func TestReloadComparesWithThePreviousPassword(t *testing.T) {
+	t.Parallel()
+	d := startDirectory(t, "password_file")
+	d.mu.Lock()
+	d.closesAfter = "\x00other\x00wrong"
+	d.mu.Unlock()
+	d.edit(t, "username: gate", "username: other")
+	d.write("wrong")
 	d.wantReload(t, "the new settings of upstream do not work", 1)
 	d.awaitLogin(t, "first")
 }
