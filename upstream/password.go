@@ -61,12 +61,6 @@ func (p *ownPassword) accept(accepted string) {
 	}
 }
 
-func (p *ownPassword) lastAccepted() string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.accepted
-}
-
 // KeepPassword makes logins use the last accepted password in place of what its file has now. That lasts until the file
 // changes again, the kept password is refused, or ReleasePassword is called. It reads the file, and reports whether the
 // two differ.
@@ -105,22 +99,51 @@ func (c *Cluster) releaseIfRefused(refused *lockout.Error) {
 	}
 }
 
-// CheckPassword returns an error if the password has changed since the last successful login, the new one is refused, and
-// the previous one still works. Open connections do not show that, because they have logged in already. It causes at most
-// one refused login for each of the two passwords, and respects their pauses. It blocks until ctx ends at the latest.
-func (c *Cluster) CheckPassword(ctx context.Context) error {
-	previous := c.password.lastAccepted()
-	changed, err := c.password.read()
-	if err != nil || previous == "" || changed == previous {
-		return nil // Loading the configuration reports a file that cannot be read.
+// changed returns the last accepted password and the file's, if the two differ. A file that cannot be read counts as empty.
+func (p *ownPassword) changed() (accepted, content string, ok bool) {
+	content, _ = p.read()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.accepted, content, p.accepted != "" && p.accepted != content
+}
+
+// HasEditedPassword reports whether the file has another password than the last accepted one. Such a client may be failing
+// although its settings work.
+func (c *Cluster) HasEditedPassword() bool {
+	_, _, ok := c.password.changed()
+	return ok
+}
+
+// CheckSettings is BrokerList for a comparison with new settings. The file may have the password of those settings by now,
+// so after a failure it also tries the last accepted password.
+func (c *Cluster) CheckSettings(ctx context.Context) error {
+	err := c.BrokerList(ctx)
+	if accepted, _, ok := c.password.changed(); ok && err != nil {
+		_, err = c.tryPassword(ctx, accepted, c.loginAddresses()...)
 	}
+	return err
+}
+
+// loginAddresses returns the bootstrap servers, and then the other known brokers.
+func (c *Cluster) loginAddresses() []string {
 	addresses := c.seeds()
 	for _, node := range c.nodes.Snapshot() {
 		if !slices.Contains(addresses, node.Address()) {
 			addresses = append(addresses, node.Address())
 		}
 	}
-	responding, err := c.tryPassword(ctx, changed, addresses...)
+	return addresses
+}
+
+// CheckPassword returns an error if the password has changed since the last successful login, the new one is refused, and
+// the previous one still works. Open connections do not show that, because they have logged in already. It causes at most
+// one refused login for each of the two passwords, and respects their pauses. It blocks until ctx ends at the latest.
+func (c *Cluster) CheckPassword(ctx context.Context) error {
+	previous, changed, ok := c.password.changed()
+	if !ok || changed == "" {
+		return nil // Loading the configuration reports a file that cannot be read.
+	}
+	responding, err := c.tryPassword(ctx, changed, c.loginAddresses()...)
 	if err == nil {
 		c.password.accept(changed)
 	}

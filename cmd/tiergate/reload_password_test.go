@@ -31,8 +31,6 @@ type directory struct {
 	// sent has the password of each login.
 	sent    []string
 	hangsUp bool
-	// After a login with closesAfter, the broker closes connections until it gets another login.
-	closesAfter string
 }
 
 // startDirectory starts tiergate with the password "first", which is in the file that key names.
@@ -72,9 +70,6 @@ func (d *directory) authenticate(req kmsg.Request) (kmsg.Response, error, bool) 
 	login := req.(*kmsg.SASLAuthenticateRequest)
 	password := strings.TrimPrefix(string(login.SASLAuthBytes), "\x00gate\x00")
 	d.sent = append(d.sent, password)
-	if d.closesAfter != "" && slices.Contains(d.sent, d.closesAfter) {
-		d.hangsUp = password == d.closesAfter
-	}
 	if password == d.password {
 		login.SASLAuthBytes = []byte("\x00gate\x00builtin")
 		return nil, nil, false
@@ -178,15 +173,14 @@ func TestReloadKeepsAWorkingUser(t *testing.T) {
 	d.awaitLogin(t, "first")
 }
 
-// The previous client must log in anew during the reload, as it does at a broker to which it has no connection.
+// The running client has read the new user's password, so its own failure says nothing about the previous settings.
 func TestReloadComparesWithThePreviousPassword(t *testing.T) {
 	t.Parallel()
 	d := startDirectory(t, "password_file")
-	d.mu.Lock()
-	d.closesAfter = "\x00other\x00wrong"
-	d.mu.Unlock()
 	d.edit(t, "username: gate", "username: other")
 	d.write("wrong")
+	d.awaitLogin(t, "wrong")
+	d.awaitLines(t, 1, "a login was refused")
 	d.wantReload(t, "the new settings of upstream do not work", 1)
 	d.awaitLogin(t, "first")
 }

@@ -22,13 +22,8 @@ func (s *Set) checkPasswords(ctx context.Context, next *config.Config) error {
 	errs := make([]error, len(all))
 	var checks sync.WaitGroup
 	for i, of := range all {
-		switch c := s.before(of); {
-		case c == nil:
-		case reflect.DeepEqual(c.Upstream.SASL, of.Upstream.SASL):
+		if c := s.before(of); c != nil && reflect.DeepEqual(c.Upstream.SASL, of.Upstream.SASL) {
 			checks.Go(func() { errs[i] = c.named(c.Brokers.CheckPassword(ctx)) })
-		default:
-			// The new client is compared with this one, whose file may have the password of the new user by now.
-			c.Brokers.KeepPassword()
 		}
 	}
 	checks.Wait()

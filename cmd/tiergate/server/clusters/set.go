@@ -168,7 +168,7 @@ func (s *Set) reachable(ctx context.Context, old *Set) error {
 	previous := func(c *Cluster) *Cluster { return old.find(func(o *Cluster) bool { return o.Name == c.Name }) }
 	errs := s.List(ctx, func(c *Cluster) bool {
 		before := previous(c)
-		return before != nil && before.Client != c.Client && before.Brokers.Ready() == nil
+		return before != nil && before.Client != c.Client && (before.Brokers.Ready() == nil || before.Brokers.HasEditedPassword())
 	})
 
 	// A client stays ready for a while after it has lost its brokers, so only a request shows what it can do now.
@@ -204,7 +204,7 @@ func (s *Set) List(ctx context.Context, wanted func(*Cluster) bool) []error {
 	var requests sync.WaitGroup
 	for i, c := range s.Clusters {
 		if wanted(c) {
-			requests.Go(func() { errs[i] = c.named(c.Brokers.BrokerList(ctx)) })
+			requests.Go(func() { errs[i] = c.named(c.Brokers.CheckSettings(ctx)) })
 		}
 	}
 	requests.Wait()
