@@ -253,14 +253,16 @@ func (o *outage) followOutputWithoutBroker() {
 	o.stopController()
 }
 
-// startWithoutTiergate shows what the other scenes save.
+// startWithoutTiergate shows what the other scenes save. It leaves out the partitions of both nodes, which Kafka sometimes
+// starts empty, and sometimes leaves without a leader.
 func (o *outage) startWithoutTiergate() {
 	o.losePower()
 	o.start(intactVoter)
 	o.start(wipedVoter)
-	o.awaitFullISRs(o.partitions)
-	o.awaitOffsets([]partition{o.onWiped}, codec.LatestTimestamp, 0)
-	o.T.Logf("with Kafka alone: %v", o.missingRecords(o.partitions))
+	lost := []partition{o.onWiped}
+	o.awaitFullISRs(lost)
+	o.awaitOffsets(lost, codec.LatestTimestamp, 0)
+	o.T.Logf("with Kafka alone: %v", o.missingRecords(lost))
 }
 
 // startController runs a printed command that does not return. The last command of its line replaces the shell, so that
