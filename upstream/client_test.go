@@ -5,6 +5,7 @@ package upstream
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -43,8 +44,10 @@ func TestAllBrokersMove(t *testing.T) {
 	from.Close()
 	broker.Store(&is)
 	clock.pass(minRefresh)
-	if err := c.BrokerList(testContext(t)); err == nil {
-		t.Error("a broker list from brokers that are down")
+	// The first request usually fails, but one of its retries may reach the bootstrap server.
+	err := c.BrokerList(testContext(t))
+	if err == nil && !slices.ContainsFunc(c.Nodes(), func(n codec.Node) bool { return n.Address() == is }) {
+		t.Errorf("a broker list from brokers that are down: %v", c.Nodes())
 	}
 	clock.pass(minRefresh)
 	if err := c.BrokerList(testContext(t)); err != nil {
