@@ -5,7 +5,10 @@ package proxy
 
 import (
 	"context"
+	"math/rand/v2"
 	"net/netip"
+	"runtime"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -24,8 +27,12 @@ type pacedBroker struct {
 	// It may be nil. If oneWay is set, the first request gets no response.
 	lag    func(n int) time.Duration
 	oneWay bool
+	// lookup is how long each dial waits for the broker's address. If it is nil, dials arrive in the order of their turns.
+	lookup func() time.Duration
 
 	mu sync.Mutex
+	// arrived has the turns whose first SYN has reached the broker.
+	arrived map[*turn]bool
 	// free is when the accept queue will be empty. longest is its greatest length.
 	free           time.Time
 	dials, longest int
@@ -41,6 +48,38 @@ func (b *pacedBroker) full() bool {
 	return b.backlog > 0 && time.Until(b.free) >= time.Duration(b.backlog)*b.acceptEvery
 }
 
+// isNext reports whether the turn before this one has arrived. mine may be nil.
+func (b *pacedBroker) isNext(mine *turn) bool {
+	if mine == nil {
+		return true
+	}
+	b.pacer.mu.Lock()
+	defer b.pacer.mu.Unlock()
+	i := slices.Index(mine.window.sent, mine)
+	return i <= 0 || b.arrived[mine.window.sent[i-1]]
+}
+
+// arrive waits until a dial reaches the broker. The caller holds the lock. The goroutines of one instant run in any
+// order, and that must not decide the order of the accept queue.
+func (b *pacedBroker) arrive(mine *turn) {
+	if b.lookup != nil {
+		took := b.lookup()
+		b.mu.Unlock()
+		time.Sleep(took) //nolint:forbidigo // The resolver works.
+		b.mu.Lock()
+		return
+	}
+	for !b.isNext(mine) {
+		b.mu.Unlock()
+		runtime.Gosched()
+		b.mu.Lock()
+	}
+	if b.arrived == nil {
+		b.arrived = map[*turn]bool{}
+	}
+	b.arrived[mine] = true
+}
+
 // visit does what a session does, and reports whether its client got a response.
 func (b *pacedBroker) visit(ctx context.Context, client netip.Addr) bool {
 	mine, deadline := b.pacer.await(ctx, "broker", client, pacedTimeout)
@@ -49,6 +88,7 @@ func (b *pacedBroker) visit(ctx context.Context, client netip.Addr) bool {
 		return false
 	}
 	b.mu.Lock()
+	b.arrive(mine)
 	if b.full() {
 		b.dropped++
 	}
@@ -160,6 +200,10 @@ func TestBurstIsPacedAfterSlowFirstResponses(t *testing.T) {
 }
 
 // The clients that are served first keep the proxy busy, so later connections wait for its loop.
+func busyLoop(n int) time.Duration {
+	return min(time.Duration(n)*time.Millisecond/4, 10*time.Millisecond)
+}
+
 func TestOwnLagIsNoQueueAtTheBroker(t *testing.T) {
 	const ms = time.Millisecond
 	for name, tc := range map[string]struct {
@@ -176,13 +220,31 @@ func TestOwnLagIsNoQueueAtTheBroker(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				b := &pacedBroker{acceptEvery: tc.acceptEvery, latency: always(0), oneWay: tc.oneWay, lag: func(n int) time.Duration {
-					return min(time.Duration(n)*ms/4, 10*ms)
-				}}
+				b := &pacedBroker{acceptEvery: tc.acceptEvery, latency: always(0), oneWay: tc.oneWay, lag: busyLoop}
 				took := b.burst(t, 1000, time.Minute)
 				t.Logf("%v, a queue of %d", took, b.longest)
 				if took > tc.took || b.longest > tc.queue {
 					t.Errorf("want at most %v, and a queue of %d", tc.took, tc.queue)
+				}
+			})
+		})
+	}
+}
+
+// A dial that overtakes others frees their places too early, so the accept queue can overflow. That must stay rare.
+func TestBurstIsPacedIfDialsOvertakeEachOther(t *testing.T) {
+	const clients, ms = 1000, time.Millisecond
+	for _, longest := range []time.Duration{time.Microsecond, ms, 5 * ms, 20 * ms} {
+		t.Run(longest.String(), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				random := rand.New(rand.NewPCG(1, 1)) //nolint:gosec // The test is seeded.
+				b := &pacedBroker{acceptEvery: ms / 2, backlog: 50, latency: always(0), lag: busyLoop, lookup: func() time.Duration {
+					return time.Duration(random.Int64N(int64(longest)))
+				}}
+				took := b.burst(t, clients, time.Minute)
+				t.Logf("%v, %d connections found the queue full", took, b.dropped)
+				if b.dropped > clients/10 {
+					t.Errorf("want at most %d", clients/10)
 				}
 			})
 		})
