@@ -46,7 +46,7 @@ func (p *ownPassword) next() (string, error) {
 	content, err := p.read()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.overruled != nil && *p.overruled == content {
+	if p.overruled != nil && *p.overruled == content && p.accepted != "" {
 		return p.accepted, nil
 	}
 	return content, err
@@ -65,14 +65,13 @@ func (p *ownPassword) accept(accepted string) {
 // changes again, the kept password is refused, or ReleasePassword is called. It reads the file, and reports whether the
 // two differ.
 func (c *Cluster) KeepPassword() bool {
-	p := c.password
-	content, _ := p.read()
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.accepted == "" || p.accepted == content {
+	_, content, differs := c.password.changed()
+	if !differs {
 		return false
 	}
-	p.overruled = &content
+	c.password.mu.Lock()
+	defer c.password.mu.Unlock()
+	c.password.overruled = &content
 	return true
 }
 
@@ -152,6 +151,7 @@ func (c *Cluster) CheckPassword(ctx context.Context) error {
 	}
 	// A silent broker must not use up the time again.
 	if _, previousErr := c.tryPassword(ctx, previous, responding); previousErr != nil {
+		c.opts.Logger.Warn("the new password is refused, and the previous one does not work either", "error", err)
 		return nil
 	}
 	return fmt.Errorf("the new password is refused, and the previous one works: %w", err)
