@@ -135,10 +135,10 @@ func (m *machines) formEmptyCluster() {
 	m.start(2, 3)
 }
 
-// prepareAsPod returns the termination message of a run that lets the broker start.
-func (m *machines) prepareAsPod(id int32) string {
+// prepareAsPod returns the termination message of a run.
+func (m *machines) prepareAsPod(exitCode int, id int32) string {
 	file := filepath.Join(m.T.TempDir(), "message")
-	m.WantExit(0, fmt.Sprintf("TIERGATE_POD=kafka-%d TIERGATE_NAMESPACE=kafka ", id)+m.prepareLine(id, "--protect", "--termination-log="+file))
+	m.WantExit(exitCode, fmt.Sprintf("TIERGATE_POD=kafka-%d TIERGATE_NAMESPACE=kafka ", id)+m.prepareLine(id, "--protect", "--termination-log="+file))
 	message, err := os.ReadFile(file)
 	m.Must(err)
 	return string(message)
@@ -150,7 +150,7 @@ func warnsOfAnEmptyCluster(m *machines) {
 	if a := m.prepare(1, "--restore"); a.has("start") || a.exitCode != 2 {
 		m.T.Errorf("with --restore, got the steps %q and the exit code %d", a.verbs(), a.exitCode)
 	}
-	m.wants(m.prepareAsPod(1), "NOT CHECKED", strangerWarning)
+	m.wants(m.prepareAsPod(2, 1), "HELD BACK", strangerWarning)
 
 	// From here on, these are the steps of docs/quorum.md, to which the output refers.
 	m.killAll()
@@ -163,6 +163,8 @@ func warnsOfAnEmptyCluster(m *machines) {
 	o := &operator{machines: m}
 	o.startController(stand.ShellLine("kafka-server-start.sh", m.Node(first).PropertiesPath(),
 		"--override", "process.roles=controller", "--override", "listeners=CONTROLLER://"+m.Node(first).ControllerAddress()))
+	m.WantExit(2, m.prepareLine(1, "--protect", "--wait=1s"))
+	m.WantExit(0, m.prepareLine(1, "--protect", "--accept-loss=*"))
 	m.start(1)
 	o.awaitController()
 	o.stopController()
@@ -173,7 +175,7 @@ func warnsOfAnEmptyCluster(m *machines) {
 	// The same disk gets no warning in its own cluster.
 	m.StopNode(1)
 	m.wants(m.WantExit(0, m.prepareLine(1)), "Nothing to do")
-	m.wants(m.prepareAsPod(1), "OK: ")
+	m.wants(m.prepareAsPod(0, 1), "OK: ")
 }
 
 func (m *machines) lastQuorumLeader() int32 {

@@ -184,28 +184,3 @@ func (s *site) silentBrokers(ctx context.Context, m *metadata) (silent []int32) 
 	}
 	return silent
 }
-
-// If most voters lose their disks and start before the others, they form an empty cluster with the old cluster's id. A voter
-// that then starts with its disk truncates its metadata log, which may be the last one, and its broker drops its partitions.
-// Topics that were deleted on purpose look the same, so the run warns, and holds nothing back.
-
-// isStranger reports whether the node is a controller whose disk has topics, none of which the cluster knows.
-func (s *site) isStranger() bool {
-	if s.dirs.Running || !s.broker.IsController() || !s.dirs.HasMetadataLog() {
-		return false
-	}
-	if s.metadata == nil && s.clusterState() != outcome.ClusterNew {
-		return false // Nobody has said what the cluster has.
-	}
-
-	hasTopics := false
-	for pd := range s.dirs.PartitionDirs() {
-		if s.metadata != nil {
-			if p := s.metadata.partitions[pd.Partition]; p != nil && pd.HasTopic(p.topicID) {
-				return false
-			}
-		}
-		hasTopics = hasTopics || pd.HasTopicID()
-	}
-	return hasTopics
-}

@@ -267,6 +267,55 @@ func TestNoOKForADiskThatTheClusterDoesNotKnow(t *testing.T) {
 	}
 }
 
+func TestProtectHoldsTheLastDiskOfACluster(t *testing.T) {
+	hide := func(s *scene) {
+		on(s, func(_ int32, req kmsg.Request, resp *kmsg.MetadataResponse) {
+			for _, topic := range req.(*kmsg.MetadataRequest).Topics {
+				resp.Topics = append(resp.Topics, kmsg.MetadataResponseTopic{Topic: topic.Topic, ErrorCode: kerr.TopicAuthorizationFailed.Code})
+			}
+		})
+	}
+	for name, c := range map[string]struct {
+		change func(*scene)
+		code   int
+		begins string
+	}{
+		"an empty cluster":        {func(s *scene) { clear(s.logs) }, 2, "HELD BACK: "},
+		"an ACL hides all topics": {func(s *scene) { clear(s.logs); hide(s) }, 0, "NOT CHECKED: "},
+		"--accept-loss":           {func(s *scene) { clear(s.logs); s.AcceptLoss = []string{"*"} }, 0, "NOT CHECKED: "},
+		"--best-effort":           {func(s *scene) { clear(s.logs); s.BestEffort = true }, 0, "NOT CHECKED: "},
+		"its own cluster":         {func(*scene) {}, 0, "OK: "},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newScene(t)
+			s.JSON = false
+			s.isFormatted()
+			s.hasLog(120)
+			s.write(s.dirs[0]+"/__cluster_metadata-0/00000000000000000000.log", nil)
+			s.write(s.dirs[0]+"/__remote_log_metadata-0/partition.metadata", []byte("version: 0\ntopic_id: AgAAAAAAAAAAAAAAAAAAAA"))
+			s.hasController(outcome.ClusterExists, combined)
+			s.inPod()
+			c.change(s)
+
+			code, _ := s.run(t.Context())
+			message, _ := os.ReadFile(s.TerminationLog)
+			if code != c.code || !strings.HasPrefix(string(message), c.begins) {
+				t.Fatalf("got exit code %d:\n%s", code, message)
+			}
+			if code == 0 {
+				return
+			}
+			if !strings.Contains(string(message), "copy its metadata directory") || !strings.Contains(string(message), "accept-loss=*") {
+				t.Errorf("the steps or the way out are missing:\n%s", message)
+			}
+			t.Setenv("TIERGATE_ACCEPT_LOSS", "*")
+			if code, out := s.run(t.Context()); code != 0 {
+				t.Errorf("the way out has the exit code %d:\n%s", code, out)
+			}
+		})
+	}
+}
+
 // The broker has died with the quorum, so node 1 still follows it, and refuses the requests for a leader.
 func TestAnIntactVoterBringsTheQuorumBack(t *testing.T) {
 	s, _, _ := lostScene(t)

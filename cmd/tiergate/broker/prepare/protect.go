@@ -68,7 +68,9 @@ func (r *run) protectUnjudged(err error) {
 	if r.dirs == nil || r.dirs.Running {
 		return
 	}
-	r.result.HeldBack = (r.disk.heldBack || r.mustAwaitBroker(err)) && !r.options.acceptsEveryLoss()
+	if (r.disk.heldBack || r.mustAwaitBroker(err)) && !r.options.acceptsEveryLoss() {
+		r.result.HeldBack = true
+	}
 	if isOpen {
 		r.holdMissingLogs()
 	}

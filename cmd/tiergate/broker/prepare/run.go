@@ -102,6 +102,7 @@ func (r *run) work(stop program.Stop) error {
 
 	r.result = newResult(r.broker.ID)
 	r.result.IsStranger = r.isStranger()
+	r.result.HeldBack = r.result.IsStranger && r.holdsStranger(stop.Soon)
 	if r.metadata == nil {
 		r.judged = true // The cluster is new.
 		return nil

@@ -26,12 +26,12 @@ func nextSteps(o *outcome.Outcome) []shell.Step {
 	switch {
 	case o.Options.HasPlan:
 		return []shell.Step{}
+	case o.IsStranger:
+		return strangerSteps()
 	case o.HeldBack && !o.Connected:
 		return stepsWithoutBroker(o)
 	case o.HeldBack:
 		return stepsWhileHeld(o)
-	case o.IsStranger:
-		return strangerSteps()
 	case !o.Connected || o.DryRun || !o.Finished:
 		return []shell.Step{}
 	}

@@ -34,6 +34,8 @@ func holdText(o *outcome.Outcome) string {
 			verb, strings.ToUpper(program.Count(len(held), "partition")), explain(held))
 	case o.Latched:
 		why = "a restore on its disk is not finished.\n"
+	case o.IsStranger:
+		why = "A START COULD LOSE THE WHOLE CLUSTER.\n"
 	case o.Connected || o.Disk != "new":
 	case o.Cluster == outcome.ClusterExists:
 		why = "its disk is new, but the cluster is not, so Kafka could elect it with empty logs. " +

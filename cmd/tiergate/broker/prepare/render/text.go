@@ -57,7 +57,7 @@ func Text(o *outcome.Outcome, steps []shell.Step, size output.Size) string {
 	case o.Options.HasPlan && !o.DryRun:
 		return details + arrivalText(o, shell.Indent+advice.CheckCommand(o)+"\n")
 	case o.HeldBack && o.Options.InPod:
-		return holdText(o) + next + strangerText(o) + warningsText(o) + details
+		return holdText(o) + strangerText(o) + next + warningsText(o) + details
 	case o.HeldBack && details != "":
 		return fmt.Sprintf("Node %d is HELD BACK. The reason and the next steps are at the end.\n", o.Node) +
 			details + problems + next
