@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/test/kit/fixture"
 	"tiergate/upstream/login"
 )
 
@@ -51,5 +52,33 @@ func TestCheckOfAClientSecret(t *testing.T) {
 	inFile.Store(new("second"))
 	if err := c.CheckPassword(testContext(t)); err != nil || c.KeepPassword() {
 		t.Errorf("a rotated secret: got %v, want it in use", err)
+	}
+}
+
+// After a failed reload, a password that the brokers have refused must not stand in for the file's.
+func TestRefusedPasswordIsNotKept(t *testing.T) {
+	var inFile atomic.Pointer[string]
+	inFile.Store(new("secret"))
+	var revoked atomic.Bool
+	k := saslKafka(t)
+	refuseLogins(k, func(int32, string) bool { return revoked.Load() })
+	read := func() (string, error) { return *inFile.Load(), nil }
+	c := clusterWith(t, k, &login.SASL{Mechanism: login.Plain, Username: "tiergate", Password: read})
+	if err := c.BrokerList(testContext(t)); err != nil {
+		t.Fatal(err)
+	}
+
+	revoked.Store(true)
+	if err := c.CapabilityOf(testContext(t), k.ListenAddrs()[0]).Err; !isRefusal(err) {
+		t.Fatalf("got %v, want a refusal", err)
+	}
+	fixture.Await(t, "the password is given up", func() bool {
+		accepted, _, _ := c.password.changed()
+		return accepted == ""
+	})
+
+	inFile.Store(new("second"))
+	if c.KeepPassword() {
+		t.Error("the refused password is kept")
 	}
 }

@@ -163,22 +163,6 @@ func TestKeptPasswordEndsWhenItIsRefused(t *testing.T) {
 	d.awaitLogin(t, "second")
 }
 
-// After a failed reload, a password that the brokers have refused must not stand in for the file's.
-func TestRefusedPasswordIsNotKept(t *testing.T) {
-	t.Parallel()
-	d := startDirectory(t, "password_file")
-	d.rotate("second")
-	d.awaitLogin(t, "first")
-	d.awaitLines(t, 1, "a login was refused")
-	d.write("third")
-	d.edit(t, "metadata_refresh: 1s", "metadata_refresh: soon")
-	d.wantReload(t, "metadata_refresh", 1)
-	d.awaitLogin(t, "third")
-	if kept := d.lines("the previous password stays in use"); len(kept) > 0 {
-		t.Errorf("the refused password was kept: %q", kept)
-	}
-}
-
 // A properties file with another user has no password for the previous one.
 func TestReloadKeepsAWorkingUser(t *testing.T) {
 	t.Parallel()
