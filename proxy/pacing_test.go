@@ -237,7 +237,7 @@ func TestBurstIsPacedIfDialsOvertakeEachOther(t *testing.T) {
 	for _, longest := range []time.Duration{time.Microsecond, ms, 5 * ms, 20 * ms} {
 		t.Run(longest.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				random := rand.New(rand.NewPCG(1, 1)) //nolint:gosec // The test is seeded.
+				random := rand.New(rand.NewPCG(1, 1))
 				b := &pacedBroker{acceptEvery: ms / 2, backlog: 50, latency: always(0), lag: busyLoop, lookup: func() time.Duration {
 					return time.Duration(random.Int64N(int64(longest)))
 				}}
