@@ -151,6 +151,7 @@ func warnsOfAnEmptyCluster(m *machines) {
 		m.T.Errorf("with --restore, got the steps %q and the exit code %d", a.verbs(), a.exitCode)
 	}
 	m.wants(m.prepareAsPod(2, 1), "HELD BACK", strangerWarning)
+	m.WantExit(2, m.prepareLine(1)) // This run must not end the hold.
 
 	// From here on, these are the steps of docs/quorum.md, to which the output refers.
 	m.killAll()
@@ -163,7 +164,7 @@ func warnsOfAnEmptyCluster(m *machines) {
 	o := &operator{machines: m}
 	o.startController(stand.ShellLine("kafka-server-start.sh", m.Node(first).PropertiesPath(),
 		"--override", "process.roles=controller", "--override", "listeners=CONTROLLER://"+m.Node(first).ControllerAddress()))
-	m.WantExit(2, m.prepareLine(1, "--protect", "--wait=1s"))
+	m.wants(m.WantExit(2, m.prepareLine(1, "--protect", "--wait=1s")), strangerWarning, "copy its metadata directory")
 	m.WantExit(0, m.prepareLine(1, "--protect", "--accept-loss=*"))
 	m.start(1)
 	o.awaitController()

@@ -4,6 +4,7 @@
 package prepare
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -267,6 +268,49 @@ func TestNoOKForADiskThatTheClusterDoesNotKnow(t *testing.T) {
 	}
 }
 
+// intactVoterScene is a stopped voter whose disk has the metadata topic.
+func intactVoterScene(t *testing.T) *scene {
+	s := newScene(t)
+	s.JSON = false
+	s.isFormatted()
+	s.hasLog(120)
+	s.write(s.dirs[0]+"/__cluster_metadata-0/00000000000000000000.log", nil)
+	s.write(s.dirs[0]+"/__remote_log_metadata-0/partition.metadata", []byte("version: 0\ntopic_id: AgAAAAAAAAAAAAAAAAAAAA"))
+	s.hasController(outcome.ClusterExists, combined)
+	return s
+}
+
+func TestHoldOutlastsAnEmptyCluster(t *testing.T) {
+	s := intactVoterScene(t)
+	logs := maps.Clone(s.logs)
+	servers := s.BootstrapServers
+	wantWarning := func(when string) {
+		t.Helper()
+		code, out := s.run(t.Context())
+		if code != 2 || !strings.Contains(out, "copy its metadata directory") || strings.Contains(out, "AS A CONTROLLER ONLY") {
+			t.Fatalf("%s, got exit code %d:\n%s", when, code, out)
+		}
+	}
+	clear(s.logs)
+	s.Protect = true
+	wantWarning("at first")
+	s.Protect = false
+	wantWarning("without --protect")
+
+	s.Protect = true
+	s.BootstrapServers = []string{"127.0.0.1:1"}
+	s.hasController(outcome.ClusterNoQuorum, combined)
+	wantWarning("when the empty cluster has stopped")
+	wantWarning("in the next run")
+
+	maps.Copy(s.logs, logs)
+	s.BootstrapServers = servers
+	s.hasController(outcome.ClusterExists, combined)
+	if code, out := s.run(t.Context()); code != 0 {
+		t.Errorf("in its own cluster, got exit code %d:\n%s", code, out)
+	}
+}
+
 func TestProtectHoldsTheLastDiskOfACluster(t *testing.T) {
 	hide := func(s *scene) {
 		on(s, func(_ int32, req kmsg.Request, resp *kmsg.MetadataResponse) {
@@ -287,13 +331,7 @@ func TestProtectHoldsTheLastDiskOfACluster(t *testing.T) {
 		"its own cluster":         {func(*scene) {}, 0, "OK: "},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newScene(t)
-			s.JSON = false
-			s.isFormatted()
-			s.hasLog(120)
-			s.write(s.dirs[0]+"/__cluster_metadata-0/00000000000000000000.log", nil)
-			s.write(s.dirs[0]+"/__remote_log_metadata-0/partition.metadata", []byte("version: 0\ntopic_id: AgAAAAAAAAAAAAAAAAAAAA"))
-			s.hasController(outcome.ClusterExists, combined)
+			s := intactVoterScene(t)
 			s.inPod()
 			c.change(s)
 

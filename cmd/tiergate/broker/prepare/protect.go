@@ -73,6 +73,9 @@ func (r *run) protectUnjudged(err error) {
 	}
 	if isOpen {
 		r.holdMissingLogs()
+	} else if r.result.HeldBack && r.disk.stranger {
+		r.result.IsStranger = true
+		r.strangerHeld = true
 	}
 }
 
@@ -104,10 +107,13 @@ func (r *run) markHeldBack() {
 		return
 	}
 	held := r.result != nil && r.result.HeldBack
+	isSafe := r.judged && !r.result.IsStranger
 	var err error
 	switch {
-	case r.options.BestEffort, !held && (r.judged || r.options.acceptsEveryLoss()):
+	case r.options.BestEffort, !held && (isSafe || r.options.acceptsEveryLoss()):
 		err = r.dirs.ClearHeldBack()
+	case r.strangerHeld:
+		err = r.dirs.MarkHeldBack(append([]string{strangerLine}, r.options.stale...))
 	case r.options.Protect && held:
 		err = r.dirs.MarkHeldBack(r.options.stale)
 	}

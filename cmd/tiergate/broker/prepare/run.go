@@ -45,6 +45,8 @@ type run struct {
 	latched, lifted bool
 	// postponed means that the run changes no log, because a restore holds the broker back.
 	postponed bool
+	// strangerHeld means that --protect keeps the node out of an empty cluster.
+	strangerHeld bool
 	// result is nil until the broker is open. summary is its text, and wayOut the part that ends a hold.
 	result          *outcome.Outcome
 	summary, wayOut string
@@ -102,7 +104,8 @@ func (r *run) work(stop program.Stop) error {
 
 	r.result = newResult(r.broker.ID)
 	r.result.IsStranger = r.isStranger()
-	r.result.HeldBack = r.result.IsStranger && r.holdsStranger(stop.Soon)
+	r.strangerHeld = r.result.IsStranger && r.holdsStranger(stop.Soon)
+	r.result.HeldBack = r.strangerHeld
 	if r.metadata == nil {
 		r.judged = true // The cluster is new.
 		return nil

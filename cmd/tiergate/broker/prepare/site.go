@@ -47,13 +47,18 @@ type site struct {
 // disk is what the log directories were like before the run changed them.
 type disk struct {
 	used, allNew, crashed, heldBack bool
+	// stranger means that the broker is held back because its cluster knew none of its topics.
+	stranger bool
 	// missing are the partitions whose log is known to be gone.
 	missing map[lookup.Partition]bool
 }
 
 func examine(dirs *logdir.Set) disk {
-	_, held := dirs.HeldBack()
-	return disk{used: dirs.Used(), allNew: dirs.AllNew(), crashed: dirs.Crashed(), heldBack: held, missing: dirs.Missing()}
+	lines, held := dirs.HeldBack()
+	return disk{
+		used: dirs.Used(), allNew: dirs.AllNew(), crashed: dirs.Crashed(), heldBack: held,
+		stranger: slices.Contains(lines, strangerLine), missing: dirs.Missing(),
+	}
 }
 
 // isOrdinaryStart reports whether only proof of a loss may delay the broker.

@@ -20,6 +20,10 @@ import (
 // that then starts with its disk truncates its metadata log, which may be the last one, and its broker drops its partitions.
 // Topics that were deleted on purpose, or that an ACL hides, look the same. So every run warns, but a hold needs more proof.
 
+// strangerLine is in the mark of such a hold. Without it, a later run that reaches no broker would advise a start as a
+// controller, which destroys the metadata too.
+const strangerLine = "The cluster knew none of the topics on this disk."
+
 // isStranger reports whether the node is a controller whose disk has topics, none of which the cluster knows.
 func (s *site) isStranger() bool {
 	if s.dirs.Running || !s.broker.IsController() || !s.dirs.HasMetadataLog() {
@@ -47,25 +51,22 @@ func (s *site) holdsStranger(ctx context.Context) bool {
 	if !s.options.Protect || s.options.acceptsEveryLoss() || !s.hasMetadataTopic() {
 		return false
 	}
-	if s.metadata == nil {
-		return true // The controllers have said so.
+	if s.disk.stranger || s.metadata == nil {
+		return true // An earlier run or the controllers have shown it.
 	}
 
 	// Only a request by name tells a hidden topic from a missing one.
 	ctx, cancel := context.WithTimeout(ctx, placement.RequestTimeout)
 	defer cancel()
 	resp, err := lookup.Metadata(ctx, s.cluster.Client, []string{codec.RemoteLogMetadata})
-	if err != nil {
-		return s.disk.heldBack
-	}
-	return !slices.ContainsFunc(resp.Topics, func(t kmsg.MetadataResponseTopic) bool {
+	return err == nil && !slices.ContainsFunc(resp.Topics, func(t kmsg.MetadataResponseTopic) bool {
 		return t.ErrorCode == kerr.TopicAuthorizationFailed.Code
 	})
 }
 
 func (s *site) hasMetadataTopic() bool {
 	for pd := range s.dirs.PartitionDirs() {
-		if pd.Partition.Topic == codec.RemoteLogMetadata && pd.HasTopicID() {
+		if pd.Topic == codec.RemoteLogMetadata && pd.HasTopicID() {
 			return true
 		}
 	}

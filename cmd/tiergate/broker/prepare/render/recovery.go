@@ -34,7 +34,7 @@ func holdText(o *outcome.Outcome) string {
 			verb, strings.ToUpper(program.Count(len(held), "partition")), explain(held))
 	case o.Latched:
 		why = "a restore on its disk is not finished.\n"
-	case o.IsStranger:
+	case o.IsStranger && (o.Connected || o.Judged):
 		why = "A START COULD LOSE THE WHOLE CLUSTER.\n"
 	case o.Connected || o.Disk != "new":
 	case o.Cluster == outcome.ClusterExists:
