@@ -157,7 +157,7 @@ func warnsOfAnEmptyCluster(m *machines) {
 	m.killAll()
 	m.replaceAllDisks(2, 3)
 	first, second := int32(2), int32(3)
-	if m.lastQuorumLeader() == first {
+	if m.quorumState(1).LeaderID == first {
 		first, second = second, first
 	}
 	m.format(first)
@@ -179,16 +179,23 @@ func warnsOfAnEmptyCluster(m *machines) {
 	m.wants(m.prepareAsPod(0, 1), "OK: ")
 }
 
-func (m *machines) lastQuorumLeader() int32 {
-	text, err := os.ReadFile(filepath.Join(m.Node(1).DataDir(), "__cluster_metadata-0", "quorum-state"))
+// quorumState is the last election that a node knows of.
+type quorumState struct{ LeaderID, LeaderEpoch int32 }
+
+func (m *machines) quorumState(id int32) (state quorumState) {
+	text, err := os.ReadFile(filepath.Join(m.Node(id).DataDir(), "__cluster_metadata-0", "quorum-state"))
 	m.Must(err)
-	var state struct{ LeaderID int32 }
 	m.Must(json.Unmarshal(text, &state))
-	return state.LeaderID
+	return state
 }
 
 func joinsAnEmptyCluster(m *machines) {
 	m.formEmptyCluster()
+	// If one epoch has two leaders, Kafka halts whichever node notices that first. Node 1 joins only a later epoch.
+	for m.quorumState(2).LeaderEpoch <= m.quorumState(1).LeaderEpoch {
+		m.killAll()
+		m.start(2, 3)
+	}
 	m.spawn(m.Node(1))
 	m.Await("node 1 to drop its log", func(context.Context) error {
 		if _, err := os.Stat(filepath.Join(m.Node(1).DataDir(), bystander+"-0")); err == nil && m.Node(1).Running() {
