@@ -155,6 +155,7 @@ func warnsOfAnEmptyCluster(m *machines) {
 
 	// From here on, these are the steps of docs/quorum.md, to which the output refers.
 	m.killAll()
+	m.wants(m.WantExit(1, m.prepareLine(1, "--restore")), strangerWarning)
 	m.replaceAllDisks(2, 3)
 	first, second := int32(2), int32(3)
 	if m.quorumState(1).LeaderID == first {

@@ -69,8 +69,12 @@ func (s *site) awaitBroker(ctx context.Context) error {
 		if !s.waitsFor(limit) {
 			return s.explainWait(err)
 		}
+		why := "may have lost its logs"
+		if s.disk.stranger {
+			why = "is kept out of an empty cluster"
+		}
 		s.display.progress("connecting", 0, 1, fmt.Sprintf(
-			"Node %d may have lost its logs. Waiting up to %s for another broker to respond.", s.broker.ID, output.Duration(limit)))
+			"Node %d %s. Waiting up to %s for another broker to respond.", s.broker.ID, why, output.Duration(limit)))
 		if program.Sleep(ctx, 2*lookEvery) != nil {
 			return s.explainWait(err)
 		}

@@ -4,6 +4,7 @@
 package prepare
 
 import (
+	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -309,6 +310,72 @@ func TestHoldOutlastsAnEmptyCluster(t *testing.T) {
 	if code, out := s.run(t.Context()); code != 0 {
 		t.Errorf("in its own cluster, got exit code %d:\n%s", code, out)
 	}
+}
+
+// Any kind of run may be the one that meets the empty cluster, or the one that comes after it has stopped.
+func TestEveryRunRemembersAnEmptyCluster(t *testing.T) {
+	kinds := map[string]struct{ protect, restore bool }{"plain": {}, "protect": {protect: true}, "restore": {restore: true}}
+	for _, latched := range []bool{false, true} {
+		for firstName, first := range kinds {
+			for nextName, next := range kinds {
+				t.Run(fmt.Sprintf("latched=%v/%s/%s", latched, firstName, nextName), func(t *testing.T) {
+					s := intactVoterScene(t)
+					if latched {
+						s.isLatched()
+					}
+					latches := s.latches()
+					wantKeptOut := func(wantCode int) {
+						t.Helper()
+						code, out := s.run(t.Context())
+						if code != wantCode || !strings.Contains(out, "KNOWS NONE") || strings.Contains(out, "AS A CONTROLLER ONLY") {
+							t.Fatalf("got exit code %d:\n%s", code, out)
+						}
+						if s.latches() != latches {
+							t.Fatalf("got %d latches, want %d:\n%s", s.latches(), latches, out)
+						}
+					}
+					clear(s.logs)
+					s.Protect, s.Restore = first.protect, first.restore
+					wantKeptOut(2)
+
+					s.BootstrapServers = []string{"127.0.0.1:1"}
+					s.hasController(outcome.ClusterNoQuorum, combined)
+					s.Protect, s.Restore = next.protect, next.restore
+					if next.protect {
+						wantKeptOut(2)
+					} else {
+						wantKeptOut(1)
+					}
+
+					s.Protect, s.AcceptLoss = true, []string{"*"}
+					if code, out := s.run(t.Context()); code != 0 || s.latches() != 0 {
+						t.Errorf("the way out has the exit code %d, and leaves %d latches:\n%s", code, s.latches(), out)
+					}
+				})
+			}
+		}
+	}
+}
+
+func TestAnOldVariableEndsNoHoldThatWasMarkedByHand(t *testing.T) {
+	s := intactVoterScene(t)
+	clear(s.logs)
+	wantCode := func(when string, want int) {
+		t.Helper()
+		if code, out := s.run(t.Context()); code != want {
+			t.Fatalf("%s, got exit code %d:\n%s", when, code, out)
+		}
+	}
+	for range 2 {
+		s.Protect = false
+		t.Setenv(acceptVariable, "")
+		wantCode("by hand", 2)
+		s.Protect = true
+		t.Setenv(acceptVariable, "*")
+		wantCode("with the old variable", 2)
+	}
+	t.Setenv(acceptVariable, "*"+outcome.Renewal)
+	wantCode("with a new value", 0)
 }
 
 func TestProtectHoldsTheLastDiskOfACluster(t *testing.T) {

@@ -57,9 +57,8 @@ func (r *run) exit(code int, err error) error {
 // protectUnjudged is for a run that failed before it could judge all logs. The broker is held back if an earlier run has
 // held it back, if its disk is new and another broker must start first, or if it has no log
 // of a partition that it may lead.
-func (r *run) protectUnjudged(err error) {
-	isOpen := r.result != nil
-	if !isOpen {
+func (r *run) protectUnjudged(isOpen bool, err error) {
+	if r.result == nil {
 		r.result = newResult(-1)
 	}
 	if r.broker != nil {
@@ -73,9 +72,6 @@ func (r *run) protectUnjudged(err error) {
 	}
 	if isOpen {
 		r.holdMissingLogs()
-	} else if r.result.HeldBack && r.disk.stranger {
-		r.result.IsStranger = true
-		r.strangerHeld = true
 	}
 }
 
@@ -112,8 +108,8 @@ func (r *run) markHeldBack() {
 	switch {
 	case r.options.BestEffort, !held && (isSafe || r.options.acceptsEveryLoss()):
 		err = r.dirs.ClearHeldBack()
-	case r.strangerHeld:
-		err = r.dirs.MarkHeldBack(append([]string{strangerLine}, r.options.stale...))
+	case r.keptOut:
+		err = r.markStranger()
 	case r.options.Protect && held:
 		err = r.dirs.MarkHeldBack(r.options.stale)
 	}

@@ -45,8 +45,8 @@ type run struct {
 	latched, lifted bool
 	// postponed means that the run changes no log, because a restore holds the broker back.
 	postponed bool
-	// strangerHeld means that --protect keeps the node out of an empty cluster.
-	strangerHeld bool
+	// keptOut means that the node must not join an empty cluster, which its disk records.
+	keptOut bool
 	// result is nil until the broker is open. summary is its text, and wayOut the part that ends a hold.
 	result          *outcome.Outcome
 	summary, wayOut string
@@ -65,8 +65,10 @@ func (r *run) run(stop program.Stop) (code int, err error) {
 	if unlatchErr := r.unlatch(end); unlatchErr != nil {
 		end, err = endOf(stop.Soon, errors.Join(failure, unlatchErr))
 	}
+	isOpen := r.result != nil
+	r.recallStranger()
 	if r.options.Protect && !r.judged {
-		r.protectUnjudged(err)
+		r.protectUnjudged(isOpen, err)
 	}
 	// A latch outlasts a failure, so the operator must learn of it, and of the ways out.
 	hasLatch := r.latched && !r.dirs.Running
@@ -74,7 +76,7 @@ func (r *run) run(stop program.Stop) (code int, err error) {
 		r.result = newResult(r.broker.ID)
 	}
 	hasNews := hasLatch || r.result != nil && (end != outcome.EndFailed || len(r.candidates)+len(r.judgments)+len(r.result.Removed) > 0)
-	if !hasNews && !r.options.Protect {
+	if !hasNews && !r.keptOut && !r.options.Protect {
 		return exitCodes[end], err
 	}
 	r.finish(end)
@@ -103,9 +105,7 @@ func (r *run) work(stop program.Stop) error {
 	}
 
 	r.result = newResult(r.broker.ID)
-	r.result.IsStranger = r.isStranger()
-	r.strangerHeld = r.result.IsStranger && r.holdsStranger(stop.Soon)
-	r.result.HeldBack = r.strangerHeld
+	r.findStranger(stop.Soon)
 	if r.metadata == nil {
 		r.judged = true // The cluster is new.
 		return nil

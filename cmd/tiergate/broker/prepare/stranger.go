@@ -20,9 +20,46 @@ import (
 // that then starts with its disk truncates its metadata log, which may be the last one, and its broker drops its partitions.
 // Topics that were deleted on purpose, or that an ACL hides, look the same. So every run warns, but a hold needs more proof.
 
-// strangerLine is in the mark of such a hold. Without it, a later run that reaches no broker would advise a start as a
-// controller, which destroys the metadata too.
-const strangerLine = "The cluster knew none of the topics on this disk."
+// These lines are in the mark of a hold.
+const (
+	// strangerLine gives its reason. Without it, a later run that reaches no broker would advise a start as a controller,
+	// which destroys the metadata too. So every kind of run writes and reads it.
+	strangerLine = "The cluster knew none of the topics on this disk."
+	// byHandLine means that no run with --protect has recorded which variables are older than the hold.
+	byHandLine = "A run without --protect has written this."
+)
+
+// findStranger compares the disk with the cluster that has responded.
+func (r *run) findStranger(ctx context.Context) {
+	r.result.IsStranger = r.isStranger()
+	// A latch holds the node back anyway, so it needs no proof.
+	r.keptOut = r.result.IsStranger && !r.options.acceptsEveryLoss() && (r.latched || r.provesStranger(ctx))
+	r.result.HeldBack = r.keptOut && r.options.Protect
+}
+
+// recallStranger goes by the mark if no cluster has responded.
+func (r *run) recallStranger() {
+	if r.result != nil || !r.disk.stranger || r.dirs.Running || r.options.acceptsEveryLoss() {
+		return
+	}
+	r.result = newResult(r.broker.ID)
+	r.result.IsStranger = true
+	r.keptOut = true
+}
+
+// markStranger records that the node must stay out of the cluster.
+func (r *run) markStranger() error {
+	lines, held := r.dirs.HeldBack()
+	switch {
+	case r.options.Protect:
+		lines = r.options.stale
+	case r.disk.stranger:
+		return nil
+	case !held:
+		lines = []string{byHandLine}
+	}
+	return r.dirs.MarkHeldBack(append([]string{strangerLine}, lines...))
+}
 
 // isStranger reports whether the node is a controller whose disk has topics, none of which the cluster knows.
 func (s *site) isStranger() bool {
@@ -45,10 +82,10 @@ func (s *site) isStranger() bool {
 	return hasTopics
 }
 
-// holdsStranger reports whether --protect holds a stranger back. The proof is that the cluster does not know the disk's
+// provesStranger reports whether a stranger's cluster is another one. The proof is that it does not know the disk's
 // __remote_log_metadata either, which Kafka creates by itself and needs for as long as it has tiered storage.
-func (s *site) holdsStranger(ctx context.Context) bool {
-	if !s.options.Protect || s.options.acceptsEveryLoss() || !s.hasMetadataTopic() {
+func (s *site) provesStranger(ctx context.Context) bool {
+	if !s.hasMetadataTopic() {
 		return false
 	}
 	if s.disk.stranger || s.metadata == nil {

@@ -42,6 +42,7 @@ func (o *Options) variables() (set []string) {
 // admitVariables applies the variables that count, and keeps the others in o.stale.
 func (o *Options) admitVariables(dirs *logdir.Set, note func(string)) {
 	older, held := dirs.HeldBack()
+	held = held && !slices.Contains(older, byHandLine)
 	// If a hold cannot be recorded, all variables count. Otherwise nothing could end that hold.
 	if all := o.variables(); o.Protect && !held && len(all) > 0 && (o.DryRun || dirs.CanMark()) {
 		older = all

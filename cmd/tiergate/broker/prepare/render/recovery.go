@@ -32,10 +32,10 @@ func holdText(o *outcome.Outcome) string {
 		}
 		why = fmt.Sprintf("A START %s LOSE %s, or some of the records.\n%s",
 			verb, strings.ToUpper(program.Count(len(held), "partition")), explain(held))
-	case o.Latched:
-		why = "a restore on its disk is not finished.\n"
 	case o.IsStranger && (o.Connected || o.Judged):
 		why = "A START COULD LOSE THE WHOLE CLUSTER.\n"
+	case o.Latched:
+		why = "a restore on its disk is not finished.\n"
 	case o.Connected || o.Disk != "new":
 	case o.Cluster == outcome.ClusterExists:
 		why = "its disk is new, but the cluster is not, so Kafka could elect it with empty logs. " +
