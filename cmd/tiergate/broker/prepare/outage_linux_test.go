@@ -327,7 +327,7 @@ func TestEveryRunRemembersAnEmptyCluster(t *testing.T) {
 					wantKeptOut := func(wantCode int) {
 						t.Helper()
 						code, out := s.run(t.Context())
-						if code != wantCode || !strings.Contains(out, "KNOWS NONE") || strings.Contains(out, "AS A CONTROLLER ONLY") {
+						if code != wantCode || !strings.Contains(out, "copy its metadata directory") || strings.Contains(out, "AS A CONTROLLER ONLY") {
 							t.Fatalf("got exit code %d:\n%s", code, out)
 						}
 						if s.latches() != latches {
@@ -347,12 +347,33 @@ func TestEveryRunRemembersAnEmptyCluster(t *testing.T) {
 						wantKeptOut(1)
 					}
 
-					s.Protect, s.AcceptLoss = true, []string{"*"}
+					s.AcceptLoss = []string{"*"}
+					s.run(t.Context())
+					s.Protect, s.AcceptLoss = true, nil
 					if code, out := s.run(t.Context()); code != 0 || s.latches() != 0 {
-						t.Errorf("the way out has the exit code %d, and leaves %d latches:\n%s", code, s.latches(), out)
+						t.Errorf("after the way out, got exit code %d and %d latches:\n%s", code, s.latches(), out)
 					}
 				})
 			}
+		}
+	}
+}
+
+func TestBestEffortForgetsAnEmptyClusterOnlyIfKafkaCanStart(t *testing.T) {
+	for _, latched := range []bool{false, true} {
+		s := intactVoterScene(t)
+		if latched {
+			s.isLatched()
+		}
+		clear(s.logs)
+		s.run(t.Context())
+		s.BootstrapServers = []string{"127.0.0.1:1"}
+		s.hasController(outcome.ClusterNoQuorum, combined)
+		s.BestEffort = true
+		s.run(t.Context())
+		s.BestEffort = false
+		if _, out := s.run(t.Context()); strings.Contains(out, "KNOWS NONE") != latched {
+			t.Errorf("latched %v:\n%s", latched, out)
 		}
 	}
 }

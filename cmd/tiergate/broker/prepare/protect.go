@@ -57,8 +57,9 @@ func (r *run) exit(code int, err error) error {
 // protectUnjudged is for a run that failed before it could judge all logs. The broker is held back if an earlier run has
 // held it back, if its disk is new and another broker must start first, or if it has no log
 // of a partition that it may lead.
-func (r *run) protectUnjudged(isOpen bool, err error) {
-	if r.result == nil {
+func (r *run) protectUnjudged(err error) {
+	isOpen := r.result != nil
+	if !isOpen {
 		r.result = newResult(-1)
 	}
 	if r.broker != nil {
@@ -106,10 +107,10 @@ func (r *run) markHeldBack() {
 	isSafe := r.judged && !r.result.IsStranger
 	var err error
 	switch {
+	case r.keptOut && (!r.options.BestEffort || r.dirs.Latched()): // Kafka refuses a latch, also after --best-effort.
+		err = r.markStranger()
 	case r.options.BestEffort, !held && (isSafe || r.options.acceptsEveryLoss()):
 		err = r.dirs.ClearHeldBack()
-	case r.keptOut:
-		err = r.markStranger()
 	case r.options.Protect && held:
 		err = r.dirs.MarkHeldBack(r.options.stale)
 	}

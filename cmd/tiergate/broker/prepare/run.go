@@ -65,18 +65,20 @@ func (r *run) run(stop program.Stop) (code int, err error) {
 	if unlatchErr := r.unlatch(end); unlatchErr != nil {
 		end, err = endOf(stop.Soon, errors.Join(failure, unlatchErr))
 	}
-	isOpen := r.result != nil
 	r.recallStranger()
 	if r.options.Protect && !r.judged {
-		r.protectUnjudged(isOpen, err)
+		r.protectUnjudged(err)
 	}
-	// A latch outlasts a failure, so the operator must learn of it, and of the ways out.
-	hasLatch := r.latched && !r.dirs.Running
-	if hasLatch && r.result == nil {
+	// A latch or an empty cluster outlasts a failure, so the operator must learn of it, and of the ways out.
+	isBarred := r.keptOut || r.latched && !r.dirs.Running
+	if isBarred && r.result == nil {
 		r.result = newResult(r.broker.ID)
 	}
-	hasNews := hasLatch || r.result != nil && (end != outcome.EndFailed || len(r.candidates)+len(r.judgments)+len(r.result.Removed) > 0)
-	if !hasNews && !r.keptOut && !r.options.Protect {
+	if r.keptOut {
+		r.result.IsStranger = true
+	}
+	hasNews := isBarred || r.result != nil && (end != outcome.EndFailed || len(r.candidates)+len(r.judgments)+len(r.result.Removed) > 0)
+	if !hasNews && !r.options.Protect {
 		return exitCodes[end], err
 	}
 	r.finish(end)

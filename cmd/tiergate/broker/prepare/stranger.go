@@ -39,12 +39,9 @@ func (r *run) findStranger(ctx context.Context) {
 
 // recallStranger goes by the mark if no cluster has responded.
 func (r *run) recallStranger() {
-	if r.result != nil || !r.disk.stranger || r.dirs.Running || r.options.acceptsEveryLoss() {
-		return
+	if r.result == nil && r.disk.stranger {
+		r.keptOut = !r.dirs.Running && !r.options.acceptsEveryLoss()
 	}
-	r.result = newResult(r.broker.ID)
-	r.result.IsStranger = true
-	r.keptOut = true
 }
 
 // markStranger records that the node must stay out of the cluster.

@@ -32,7 +32,7 @@ func holdText(o *outcome.Outcome) string {
 		}
 		why = fmt.Sprintf("A START %s LOSE %s, or some of the records.\n%s",
 			verb, strings.ToUpper(program.Count(len(held), "partition")), explain(held))
-	case o.IsStranger && (o.Connected || o.Judged):
+	case o.IsStranger:
 		why = "A START COULD LOSE THE WHOLE CLUSTER.\n"
 	case o.Latched:
 		why = "a restore on its disk is not finished.\n"

@@ -61,7 +61,7 @@ func Text(o *outcome.Outcome, steps []shell.Step, size output.Size) string {
 	case o.HeldBack && details != "":
 		return fmt.Sprintf("Node %d is HELD BACK. The reason and the next steps are at the end.\n", o.Node) +
 			details + problems + next
-	case o.Finished || o.HeldBack || o.Unlatched:
+	case o.Finished || o.HeldBack || o.Unlatched || o.IsStranger:
 		return details + problems + next
 	case o.Options.Protect && (isIdle || !o.Connected):
 		return details // The error says the rest.
