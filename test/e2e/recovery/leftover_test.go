@@ -5,6 +5,7 @@ package recovery
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -44,6 +45,14 @@ func TestLeftoverSegment(t *testing.T) {
 			return fmt.Errorf("remote storage has %v", left)
 		}
 		return nil
+	})
+	// The files of a segment vanish before its deletion is recorded, and until then it would count as the log start.
+	tb.Await("the attempt to delete the last segment", func(context.Context) error {
+		log, err := os.ReadFile(tb.Node(2).LogPath())
+		if err == nil && !strings.Contains(string(log), "Found unexpected directory") {
+			return errors.New("LocalTieredStorage has refused no deletion")
+		}
+		return err
 	})
 	tb.stop(2)
 	resume()
