@@ -248,6 +248,12 @@ func (l *unprivilegedLab) startProtected() {
 	}
 	protect(3).wait(0)
 	l.StartNode(3)
+
+	// The empty partitions still wait for node 3, and Kafka can miss the election of a new disk. If one of them belongs to
+	// the metadata topic, the broker uploads nothing. The manual's remedy is one restart.
+	l.Must(l.Node(3).Stop(l.Ctx))
+	protect(3).wait(0)
+	l.StartNode(3)
 }
 
 // TestGroupsAreReset has a share group and a streams group that have read beyond what is uploaded.
