@@ -398,8 +398,16 @@ func TestLingeringBehindAClientThatDoesNotRead(t *testing.T) {
 		_ = c.CloseWrite()
 		_, _ = io.Copy(io.Discard, c)
 	})
+	// The end arrives only if the proxy's socket has room for the pieces before it, and the kernel may not have enlarged it.
+	dial := func(ctx context.Context) (net.Conn, error) {
+		c, err := b.dial(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return c, c.(*net.TCPConn).SetReadBuffer(16 * piece)
+	}
 	j := &journal{}
-	s := newServerWithoutTicks(t, b.dial, rewrite.Rules{}, loggingTo(j), func(o *Options) { o.LingerTimeout = 24 * time.Hour })
+	s := newServerWithoutTicks(t, dial, rewrite.Rules{}, loggingTo(j), func(o *Options) { o.LingerTimeout = 24 * time.Hour })
 	c := connect(t, s)
 	_ = c.SetReadBuffer(piece)
 	mustWrite(t, c, request(1, 11, 1))
