@@ -115,7 +115,7 @@ from confluent_kafka.admin import AdminClient, OffsetSpec
 admin = AdminClient({"bootstrap.servers": "127.0.0.1:9192"})
 for future in admin.list_offsets({TopicPartition("orders", 0): OffsetSpec.for_timestamp(-6)}).values():
     future.result()`},
-	{"KafkaConsumer.offsets_for_times", "kafka-python", "2.0.2", "refused.py", kafkaPythonConsumer},
+	{"KafkaConsumer.offsets_for_times", "kafka-python", "2.0.3", "refused.py", kafkaPythonConsumer},
 	{"KafkaConsumer.offsets_for_times", "kafka-python", "3.", "refused.py", kafkaPythonConsumer},
 	{"KafkaAdminClient.list_partition_offsets", "kafka-python", "3.", "refused.py", `
 from kafka import KafkaAdminClient, TopicPartition

@@ -56,7 +56,7 @@ func checkTools(ctx context.Context, _ string) error {
 		}
 	}
 	if len(missing) > 0 {
-		return fmt.Errorf("tests of whole clusters need a JDK, gcc and Python 3, and this machine lacks %s: "+
+		return fmt.Errorf("tests of whole clusters need a JDK, GCC 16 and Python 3.15, and this machine lacks %s: "+
 			"install them (on Debian or Ubuntu: apt-get install openjdk-17-jdk-headless gcc python3-venv)", strings.Join(missing, ", "))
 	}
 	return kafka.Check(ctx, kafka.Kafka41, kafka.Kafka43)
@@ -66,7 +66,7 @@ func buildGate(_ context.Context, dir string) error { return stand.Build(dir, ra
 
 // buildWatch compiles the library that is preloaded into clients.
 func buildWatch(ctx context.Context, dir string) error {
-	return command(ctx, "gcc", "-shared", "-fPIC", "-O1", "-Wall", "-Werror", "-o", filepath.Join(dir, "connects.so"), "testdata/connects.c", "-ldl")
+	return command(ctx, "gcc", "-std=gnu23", "-shared", "-fPIC", "-O1", "-Wall", "-Werror", "-o", filepath.Join(dir, "connects.so"), "testdata/connects.c", "-ldl")
 }
 
 // installClients installs those of other languages, once.

@@ -19,7 +19,7 @@ func TestAll(t *testing.T) {
 	for _, c := range all {
 		names = append(names, c.Name+" "+c.Version)
 	}
-	for _, want := range []string{"kafka-clients 3.9.1", "kafka-python 2.0.2", "github.com/IBM/sarama 1.", "kafkajs 2.", "rskafka 0.", "connect-mirror 4."} {
+	for _, want := range []string{"kafka-clients 3.9.1", "kafka-python 2.0.3", "github.com/IBM/sarama 1.", "kafkajs 2.", "rskafka 0.", "connect-mirror 4."} {
 		if !slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, want) }) {
 			t.Errorf("%q is not among %q", want, names)
 		}

@@ -74,7 +74,7 @@ func onceFor(name string, files []string, install func(folder string) error) (st
 // python makes a virtual environment for each requirement: two are versions of one package.
 func python(name, script string) installer {
 	return func(ctx context.Context, version string) (program, error) {
-		const missing = "Python 3 with venv (on Debian or Ubuntu: apt-get install python3-venv)"
+		const missing = "Python 3.15 with venv (on Debian or Ubuntu: apt-get install python3-venv)"
 		folder, err := source()
 		if err != nil {
 			return program{}, err
@@ -107,7 +107,7 @@ func node(script string) installer {
 			if err := os.CopyFS(folder, os.DirFS(filepath.Join(sources, "node"))); err != nil {
 				return err
 			}
-			return run(ctx, folder, "Node.js 20 or later with npm", "npm", "install", "--no-audit", "--no-fund", "--no-package-lock", "--ignore-scripts")
+			return run(ctx, folder, "Node.js 26 or later with npm", "npm", "install", "--no-audit", "--no-fund", "--no-package-lock", "--ignore-scripts")
 		})
 		return program{args: []string{"node", filepath.Join(folder, script)}}, err
 	}

@@ -6,13 +6,6 @@
 
 import { readFileSync } from 'node:fs'
 
-// @platformatic/kafka needs it, and Node.js has it from release 22 on.
-Promise.withResolvers ??= function () {
-  const settle = {}
-  const promise = new Promise((resolve, reject) => Object.assign(settle, { resolve, reject }))
-  return { promise, ...settle }
-}
-
 const env = process.env
 export const [mode, bootstrap, topic] = process.argv.slice(2)
 export const nodes = (env.NODES ?? '1,2,3').split(',').map(Number)

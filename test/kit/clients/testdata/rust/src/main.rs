@@ -29,7 +29,11 @@ async fn connect(bootstrap: &str) -> Result<Client, Box<dyn Error>> {
     if protocol.ends_with("SSL") {
         let mut roots = rustls::RootCertStore::empty();
         roots.add(CertificateDer::from_pem_file(env::var("CA_FILE")?)?)?;
-        let config = rustls::ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let config = rustls::ClientConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()?
+            .with_root_certificates(roots)
+            .with_no_client_auth();
         builder = builder.tls_config(Arc::new(config));
     }
     if protocol.starts_with("SASL") {
