@@ -8,7 +8,7 @@ export GO ?= go
 export CGO_ENABLED ?= 0
 VERSION   ?= $(shell deploy/package/describe)
 # Releases are built with this Go, which the go command downloads. RELEASE_GO=local takes the installed one.
-RELEASE_GO ?= go1.27.3
+RELEASE_GO ?= go1.27.5
 # An archive may have been unpacked inside another project's repository.
 COMMIT    := $(shell [ ! -e .git ] || git rev-parse HEAD 2>/dev/null)
 LDFLAGS   := -s -w -X main.version=$(VERSION) -X tiergate/internal/program.commit=$(COMMIT)

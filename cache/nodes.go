@@ -165,9 +165,7 @@ func (s *nodeSet) with(nodes []codec.Node) (next *nodeSet, changed bool) {
 	next = &nodeSet{missed: make(map[int32]int)}
 	if s != nil {
 		next.sorted = slices.Clone(s.sorted)
-		for id, n := range s.missed {
-			next.missed[id] = n
-		}
+		maps.Copy(next.missed, s.missed)
 	}
 	added := map[int32]codec.Node{}
 	for _, n := range nodes {

@@ -5,13 +5,11 @@ package codec
 
 import (
 	"testing"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // BenchmarkProduceAcks measures what every Produce request costs.
 func BenchmarkProduceAcks(b *testing.B) {
-	frame, _ := produceFrame(12, kmsg.StringPtr("client"), nil, -1)
+	frame, _ := produceFrame(12, new("client"), nil, -1)
 	b.ReportAllocs()
 	for b.Loop() {
 		if _, err := ProduceAcks(frame); err != nil {

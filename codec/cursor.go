@@ -148,7 +148,7 @@ func (c *Cursor) Uvarint() uint32 {
 		return 0
 	}
 	var v uint64
-	for i := 0; i < maxUvarintLen; i++ {
+	for i := range maxUvarintLen {
 		if c.off+i >= len(c.buf) {
 			if c.more > 0 {
 				c.err = ErrShort

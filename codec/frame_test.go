@@ -42,7 +42,7 @@ func TestFixedFields(t *testing.T) {
 // Request headers as franz-go writes them, in versions 1 and 2, cut at each byte.
 func TestRequestBody(t *testing.T) {
 	long := strings.Repeat("c", 32767)
-	for _, client := range []*string{nil, kmsg.StringPtr(""), kmsg.StringPtr("client"), &long} {
+	for _, client := range []*string{nil, new(""), new("client"), &long} {
 		for _, version := range []int16{8, 9} { // Metadata: flexible from 9
 			formatter := kmsg.NewRequestFormatter()
 			if client != nil {

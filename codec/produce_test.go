@@ -49,7 +49,7 @@ func bytesOf(s *string) []byte {
 // byte: more bytes are wanted until acks are there, and never after.
 func TestProduceAcks(t *testing.T) {
 	long := strings.Repeat("x", 32767)
-	ids := []*string{nil, kmsg.StringPtr(""), kmsg.StringPtr("id-1"), kmsg.StringPtr(long[:200]), &long}
+	ids := []*string{nil, new(""), new("id-1"), new(long[:200]), &long}
 	for version := int16(0); version <= 13; version++ {
 		for i, client := range ids {
 			for j, transactional := range ids {
@@ -116,7 +116,7 @@ func TestProduceAcksFaults(t *testing.T) {
 }
 
 func TestProduceAcksAllocatesNothing(t *testing.T) {
-	frame, _ := produceFrame(9, kmsg.StringPtr("client"), kmsg.StringPtr("transaction"), 1)
+	frame, _ := produceFrame(9, new("client"), new("transaction"), 1)
 	if n := testing.AllocsPerRun(100, func() { _, _ = ProduceAcks(frame) }); n != 0 {
 		t.Errorf("%v allocations", n)
 	}
@@ -125,7 +125,7 @@ func TestProduceAcksAllocatesNothing(t *testing.T) {
 // FuzzProduceAcks: what kmsg reads from a whole request, and no panic for any other head.
 func FuzzProduceAcks(f *testing.F) {
 	for _, version := range []int16{0, 3, 8, 9, 13} {
-		frame, end := produceFrame(version, kmsg.StringPtr("client"), kmsg.StringPtr("t"), -1)
+		frame, end := produceFrame(version, new("client"), new("t"), -1)
 		f.Add(frame, uint16(end))
 	}
 	f.Fuzz(func(t *testing.T, frame []byte, cut uint16) {

@@ -196,8 +196,7 @@ func faultsOf(t *testing.T, yaml string) string {
 	if c != nil {
 		t.Errorf("a Config beside an error: %+v", *c)
 	}
-	var e *Error
-	if !errors.As(err, &e) {
+	if _, ok := errors.AsType[*Error](err); !ok {
 		t.Errorf("error of type %T, want *Error", err)
 	}
 	return err.Error()

@@ -185,10 +185,10 @@ func metadataOf(brokers int32, partitions int) []byte {
 	r := kmsg.NewPtrMetadataResponse()
 	r.Version = 13
 	for i := range brokers {
-		r.Brokers = append(r.Brokers, kmsg.MetadataResponseBroker{NodeID: i, Host: strings.Repeat("b", 20), Port: 9092, Rack: kmsg.StringPtr("rack")})
+		r.Brokers = append(r.Brokers, kmsg.MetadataResponseBroker{NodeID: i, Host: strings.Repeat("b", 20), Port: 9092, Rack: new("rack")})
 	}
 	topic := kmsg.NewMetadataResponseTopic()
-	topic.Topic = kmsg.StringPtr("orders")
+	topic.Topic = new("orders")
 	for i := range partitions {
 		topic.Partitions = append(topic.Partitions, kmsg.MetadataResponseTopicPartition{
 			Partition: int32(i), Leader: 1, Replicas: []int32{1, 2, 3}, ISR: []int32{1, 2, 3},

@@ -214,7 +214,7 @@ func TestStreamOf200Endpoints(t *testing.T) {
 		case *kmsg.FetchResponse:
 			r.UnknownTags.Set(30, []byte("kept"))
 			for i := range int32(count) {
-				r.Brokers = append(r.Brokers, kmsg.FetchResponseBroker{NodeID: i, Host: "b", Port: 9092, Rack: kmsg.StringPtr("r")})
+				r.Brokers = append(r.Brokers, kmsg.FetchResponseBroker{NodeID: i, Host: "b", Port: 9092, Rack: new("r")})
 			}
 		case *kmsg.ShareFetchResponse:
 			r.UnknownTags.Set(30, []byte("kept"))

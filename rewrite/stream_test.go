@@ -60,7 +60,7 @@ func randomFetch(rnd *rand.Rand, version int16, nodes int) *kmsg.FetchResponse {
 	for i := range nodes {
 		b := kmsg.NewFetchResponseBroker()
 		b.NodeID, b.Host, b.Port = int32(i), "broker.internal.example", 9092
-		b.Rack = kmsg.StringPtr("rack-1")
+		b.Rack = new("rack-1")
 		r.Brokers = append(r.Brokers, b)
 	}
 	if rnd.IntN(2) == 0 {
@@ -80,7 +80,7 @@ func randomShareFetch(rnd *rand.Rand, version int16, nodes int) *kmsg.ShareFetch
 			p.Partition = rnd.Int32()
 			p.Records = make([]byte, rnd.IntN(400))
 			if rnd.IntN(2) == 0 {
-				p.ErrorMessage = kmsg.StringPtr("not leader")
+				p.ErrorMessage = new("not leader")
 			}
 			for range rnd.IntN(3) {
 				p.AcquiredRecords = append(p.AcquiredRecords, kmsg.ShareFetchResponseTopicPartitionAcquiredRecord{FirstOffset: rnd.Int64()})

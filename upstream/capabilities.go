@@ -244,8 +244,7 @@ func (c *Cluster) requestVersions(ctx context.Context, broker login.Requester) (
 // plain makes an error of the service client readable. It unwraps a failed dial, whose inner error already names
 // the addresses and the reasons. It replaces other errors with an explanation, if there is one.
 func (c *Cluster) plain(err error) error {
-	var dial brokerDialError
-	if errors.As(err, &dial) {
+	if dial, ok := errors.AsType[brokerDialError](err); ok {
 		return dial.Err
 	}
 	if explained := c.explainer().Explain(err); explained != nil {

@@ -96,8 +96,7 @@ func (e *dialError) Unwrap() []error {
 // reason is the text of err without the operation and addresses that net puts
 // before it.
 func reason(err error) string {
-	var op *net.OpError
-	if errors.As(err, &op) {
+	if op, ok := errors.AsType[*net.OpError](err); ok {
 		return op.Err.Error()
 	}
 	return err.Error()

@@ -195,7 +195,7 @@ func TestServiceClientRefused(t *testing.T) {
 		sasl.KeepControl()
 		resp := req.ResponseKind().(*kmsg.SASLAuthenticateResponse)
 		resp.ErrorCode = kerr.SaslAuthenticationFailed.Code
-		resp.ErrorMessage = kmsg.StringPtr("Authentication failed: Invalid username or password")
+		resp.ErrorMessage = new("Authentication failed: Invalid username or password")
 		return resp, nil, true
 	})
 	handshake := func(k *kafka, code int16, mechanisms ...string) {

@@ -439,7 +439,7 @@ func TestCheckTieredOffsets(t *testing.T) {
 		r := kmsg.NewDescribeConfigsResponseResource()
 		r.ResourceType, r.ResourceName = kmsg.ConfigResourceTypeBroker, "0"
 		config := kmsg.NewDescribeConfigsResponseResourceConfig()
-		config.Name, config.Value = codec.MetadataManagerClass, kmsg.StringPtr("com.example.Manager")
+		config.Name, config.Value = codec.MetadataManagerClass, new("com.example.Manager")
 		r.Configs = append(r.Configs, config)
 		resp.Resources = append(resp.Resources, r)
 		return resp, nil, true

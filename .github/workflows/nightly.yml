@@ -36,15 +36,3 @@ jobs:
           fetch-depth: 0
       - uses: ./.github/actions/setup
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run ci-packages "$TARGET"
-  # Every other job has the Go of releases.
-  oldest-go:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 120
-    steps:
-      - uses: actions/checkout@v4
-        with:
-          fetch-depth: 0
-      - uses: ./.github/actions/setup
-        with:
-          go-version: "1.26" # go.mod names the oldest patch release, which lacks security fixes.
-      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run

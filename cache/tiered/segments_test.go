@@ -23,7 +23,7 @@ func collect(t *testing.T, limit int, all string) (*Segments, error) {
 	x.Choose(UUID{15: 1}, 0)
 	for n, text := range strings.Split(all, ",") {
 		s, states := segment(1, 0, n, 0, 0), []int8{tierlog.CopySegmentFinished}
-		for _, word := range strings.Fields(text) {
+		for word := range strings.FieldsSeq(text) {
 			var e tierlog.EpochStart
 			switch {
 			case word == "copying":

@@ -30,7 +30,7 @@ If this build needs more CPU time, because it uses cgo or an untested Go release
 Example:
 
     $ tiergate version
-    tiergate v1.0.0 (commit 1a2b3c4d5e6f, 2026-01-02T03:04:05Z) go1.27.3 linux/amd64`
+    tiergate v1.0.0 (commit 1a2b3c4d5e6f, 2026-01-02T03:04:05Z) go1.27.5 linux/amd64`
 }
 
 // Run prints the version.

@@ -63,7 +63,7 @@ func firstSegmentRouter(t *testing.T, broker string, refuse func(net.Conn)) (add
 func TestRouterThatReadsOneSegment(t *testing.T) {
 	const unrecognizedName = "\x15\x03\x03\x00\x02\x02\x70"
 	ca := newAuthority(t, "ca")
-	cluster := startSecured(t, ptr(issue(t, ca, loopback("kafka"))))
+	cluster := startSecured(t, new(issue(t, ca, loopback("kafka"))))
 	cluster.write(t, map[string][]byte{"ca.pem": ca.PEM()})
 	caFile, broker := filepath.Join(cluster.dir, "ca.pem"), cluster.Addresses()[0]
 	advice := func(t *testing.T, pattern, text string) string {

@@ -298,15 +298,15 @@ func TestBrokerSideTLSFaults(t *testing.T) {
 		want string
 	}{
 		{"well", &good, block, ""},
-		{"well, by name", ptr(issue(t, ca, authority.Leaf{Name: "kafka", Hosts: []string{"kafka.internal"}})), "  tls: {ca_file: ca.pem, server_name: kafka.internal}\n", ""},
-		{"expired, unchecked", ptr(issue(t, nil, expired)), "  tls: {insecure_skip_verify: true}\n", ""},
-		{"expired", ptr(issue(t, ca, expired)), block, "the broker's certificate (CN=kafka) has expired: it was valid until 2021-01-01T00:00:00Z"},
+		{"well, by name", new(issue(t, ca, authority.Leaf{Name: "kafka", Hosts: []string{"kafka.internal"}})), "  tls: {ca_file: ca.pem, server_name: kafka.internal}\n", ""},
+		{"expired, unchecked", new(issue(t, nil, expired)), "  tls: {insecure_skip_verify: true}\n", ""},
+		{"expired", new(issue(t, ca, expired)), block, "the broker's certificate (CN=kafka) has expired: it was valid until 2021-01-01T00:00:00Z"},
 		{
-			"wrong host", ptr(issue(t, ca, authority.Leaf{Name: "kafka", Hosts: []string{"kafka.internal"}})), block,
+			"wrong host", new(issue(t, ca, authority.Leaf{Name: "kafka", Hosts: []string{"kafka.internal"}})), block,
 			"the broker's certificate (CN=kafka) is for kafka.internal and not for 127.0.0.1",
 		},
 		{
-			"self-signed", ptr(issue(t, nil, loopback("kafka"))), block,
+			"self-signed", new(issue(t, nil, loopback("kafka"))), block,
 			"the broker's certificate (CN=kafka) is self-signed and not in upstream.tls.ca_file or, without one, the system's CAs",
 		},
 		{
@@ -352,14 +352,12 @@ func TestBrokerSideTLSFaults(t *testing.T) {
 	}
 }
 
-func ptr(p authority.Pair) *authority.Pair { return &p }
-
 // TLS on both sides, with addresses rewritten: a client gets every record and the -6 offset.
 // Then all certificates are replaced without a restart: those of the listener by SIGHUP, the
 // brokers' authority by a change of its file.
 func TestTLSOnBothSidesAndRotation(t *testing.T) {
 	brokerCA, clientCA := newAuthority(t, "brokers"), newAuthority(t, "clients")
-	cluster := startSecured(t, ptr(issue(t, brokerCA, loopback("kafka"))))
+	cluster := startSecured(t, new(issue(t, brokerCA, loopback("kafka"))))
 	first := issue(t, clientCA, loopback("first"))
 	cluster.write(t, map[string][]byte{
 		"tls.crt": first.CertPEM, "tls.key": first.KeyPEM, "clients.pem": clientCA.PEM(), "brokers.pem": brokerCA.PEM(),

@@ -268,7 +268,7 @@ func answerListOffsets(request *kmsg.ListOffsetsRequest, r *kmsg.ListOffsetsResp
 func topic(size int) kmsg.MetadataResponseTopic {
 	const each = 43 // bytes of a partition
 	t := kmsg.NewMetadataResponseTopic()
-	t.Topic = kmsg.StringPtr("orders")
+	t.Topic = new("orders")
 	t.Partitions = make([]kmsg.MetadataResponseTopicPartition, size/each)
 	for i := range t.Partitions {
 		p := kmsg.NewMetadataResponseTopicPartition()

@@ -36,7 +36,7 @@ func apiVersions() []byte {
 
 func metadata(client string) []byte {
 	t := kmsg.NewMetadataRequestTopic()
-	t.Topic = kmsg.StringPtr("orders")
+	t.Topic = new("orders")
 	r := kmsg.NewPtrMetadataRequest()
 	r.Topics = append(r.Topics, t)
 	return frame(client, r, 12)

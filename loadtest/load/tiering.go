@@ -220,7 +220,7 @@ func (s *switched) apply(ctx context.Context, admin *kadm.Client, to tiering) er
 	if !to.anew {
 		configs := []kadm.AlterConfig{
 			{Op: kadm.SetConfig, Name: "remote.storage.enable", Value: &enable},
-			{Op: kadm.SetConfig, Name: "remote.log.delete.on.disable", Value: kadm.StringPtr(strconv.FormatBool(!to.tiered))},
+			{Op: kadm.SetConfig, Name: "remote.log.delete.on.disable", Value: new(strconv.FormatBool(!to.tiered))},
 		}
 		altered, err := admin.AlterTopicConfigs(ctx, configs, s.name)
 		if err != nil {

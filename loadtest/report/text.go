@@ -98,7 +98,7 @@ func (t Table) columns() (widths []int, right []bool) {
 // numeric reports whether a cell is a number, with a unit or a spread, or none.
 func numeric(cell string) bool {
 	digits := false
-	for _, word := range strings.Fields(cell) {
+	for word := range strings.FieldsSeq(cell) {
 		switch word = strings.Trim(word, "([+-])×"); word {
 		case none, "to", ">", "s", "ms", "MB/s", "MiB":
 			digits = digits || word == none

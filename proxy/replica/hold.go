@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -128,9 +129,7 @@ func (r *round) settleUntiered(ctx context.Context, checks []*check) []*check {
 	configs, _ := lookup.TopicConfigs(ctx, r.leader, topics, remoteStorageConfig) // each topic has its error
 	topics = slices.DeleteFunc(topics, func(t string) bool { return !denied(configs[t].Err) })
 	own, _ := lookup.TopicConfigs(ctx, ownBroker{r.Follower, -1}, topics, remoteStorageConfig)
-	for topic, config := range own {
-		configs[topic] = config
-	}
+	maps.Copy(configs, own)
 	return slices.DeleteFunc(checks, func(c *check) bool {
 		config, ok := configs[c.p.topic]
 		untiered := ok && config.Err == nil && config.Values[remoteStorageConfig] != "true"

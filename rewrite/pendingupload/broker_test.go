@@ -163,8 +163,8 @@ func topicID(topic string) (id [16]byte) {
 func (b *broker) metadata(req *kmsg.MetadataRequest) *kmsg.MetadataResponse {
 	resp := kmsg.NewPtrMetadataResponse()
 	resp.Version = req.Version
-	resp.Brokers = []kmsg.MetadataResponseBroker{{NodeID: 1, Host: "a", Port: 9}, {NodeID: 2, Host: "bc", Port: 9, Rack: kmsg.StringPtr("rack")}}
-	resp.ClusterID = kmsg.StringPtr("cluster")
+	resp.Brokers = []kmsg.MetadataResponseBroker{{NodeID: 1, Host: "a", Port: 9}, {NodeID: 2, Host: "bc", Port: 9, Rack: new("rack")}}
+	resp.ClusterID = new("cluster")
 	if req.AllowAutoTopicCreation {
 		b.t.Fatal("a lookup that may create topics")
 	}

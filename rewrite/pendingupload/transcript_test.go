@@ -147,7 +147,7 @@ func (tr *transcript) reply(t *testing.T, d *datadriven.TestData) []byte {
 	list, ends := kmsg.NewPtrListOffsetsResponse(), kmsg.NewPtrOffsetForLeaderEpochResponse()
 	list.Version, list.ThrottleMillis = lookup.Version, throttle
 	ends.Version, ends.ThrottleMillis = lookup.Version, throttle
-	for _, line := range strings.Split(strings.TrimSpace(d.Input), "\n") {
+	for line := range strings.SplitSeq(strings.TrimSpace(d.Input), "\n") {
 		f := strings.Fields(line)
 		if len(f) == 0 {
 			continue
@@ -188,7 +188,7 @@ func transcriptRequest(t *testing.T, d *datadriven.TestData) []byte {
 	d.MaybeScanArgs(t, "isolation", &isolation)
 	d.MaybeScanArgs(t, "replica", &replicaID)
 	var wanted []partitionRequest
-	for _, line := range strings.Split(d.Input, "\n") {
+	for line := range strings.SplitSeq(d.Input, "\n") {
 		f := strings.Fields(line)
 		a := partitionRequest{topic: f[0], partition: int32(number(t, d, f[1])), timestamp: number(t, d, f[2]), currentEpoch: -1}
 		if len(f) > 3 {
@@ -208,9 +208,9 @@ func transcriptRequest(t *testing.T, d *datadriven.TestData) []byte {
 func transcriptMetadata(t *testing.T, d *datadriven.TestData) []byte {
 	resp := kmsg.NewPtrMetadataResponse()
 	resp.Version = codec.MetadataTopicIDs
-	for _, line := range strings.Split(strings.TrimSpace(d.Input), "\n") {
+	for line := range strings.SplitSeq(strings.TrimSpace(d.Input), "\n") {
 		f := strings.Fields(line)
-		rt := kmsg.MetadataResponseTopic{Topic: kmsg.StringPtr(f[0])}
+		rt := kmsg.MetadataResponseTopic{Topic: new(f[0])}
 		rt.TopicID[15] = byte(number(t, d, f[1]))
 		resp.Topics = append(resp.Topics, rt)
 	}

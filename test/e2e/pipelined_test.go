@@ -29,7 +29,7 @@ func checkPipelined(t *testing.T, ctx context.Context, s *rig, conn *kafka.Conn)
 		metadata := kmsg.NewPtrMetadataRequest()
 		metadata.Version = 12
 		topic := kmsg.NewMetadataRequestTopic()
-		topic.Topic = kmsg.StringPtr(l.Topic)
+		topic.Topic = new(l.Topic)
 		metadata.Topics = append(metadata.Topics, topic)
 		versions := kmsg.NewPtrApiVersionsRequest()
 		versions.Version, versions.ClientSoftwareName, versions.ClientSoftwareVersion = 3, "endtoend", "1"

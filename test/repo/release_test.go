@@ -34,7 +34,7 @@ func TestVersionsAgree(t *testing.T) {
 		{file: "deploy/chart/Chart.yaml", pattern: `^appVersion: "(.*)"`, want: release},
 		{file: "deploy/chart/examples/gateway.yaml", pattern: `/tiergate:(\S+)`, want: release},
 		{file: "deploy/Containerfile", pattern: `golang:(\S+)`, want: find("Makefile", `^RELEASE_GO \?= go(.*)`)},
-		{file: ".github/workflows/nightly.yml", pattern: `go-version: "(.*?)"`, want: find("go.mod", `^go (\d+\.\d+)`)},
+		{file: "Makefile", pattern: `^RELEASE_GO \?= go(\d+\.\d+)`, want: find("go.mod", `^go (\d+\.\d+)`)},
 	} {
 		if got := find(c.file, c.pattern); got != c.want {
 			t.Errorf("%s has the version %s, want %s", c.file, got, c.want)

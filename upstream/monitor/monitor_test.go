@@ -333,7 +333,7 @@ func TestCopyLag(t *testing.T) {
 			out.ResourceType, out.ResourceName = r.ResourceType, r.ResourceName
 			for name, value := range map[string]string{copyLagTime: "90000", copyLagBytes: "-1", localRetentionBytes: "1048576"} {
 				config := kmsg.NewDescribeConfigsResponseResourceConfig()
-				config.Name, config.Value = name, kmsg.StringPtr(value)
+				config.Name, config.Value = name, new(value)
 				out.Configs = append(out.Configs, config)
 			}
 			resp.Resources = append(resp.Resources, out)

@@ -38,7 +38,7 @@ func (m *metadataTopic) add(segments string) {
 		s := tierlog.RemoteSegment{Topic: "t"}
 		s.ID[0] = byte(len(m.records) + 1)
 		states := []int8{tierlog.CopySegmentFinished}
-		for _, word := range strings.Fields(text) {
+		for word := range strings.FieldsSeq(text) {
 			var e tierlog.EpochStart
 			switch {
 			case word == "failed":

@@ -3,10 +3,6 @@
 
 name: Set up the toolchains
 description: Installs what .ci/run expects of a machine. The runner's image has Maven, Rust, gcc and make.
-inputs:
-  go-version:
-    description: A Go version such as "1.26". The default is the Go of releases, RELEASE_GO in the Makefile.
-    required: false
 runs:
   using: composite
   steps:
@@ -15,18 +11,18 @@ runs:
       run: sed -n 's/^RELEASE_GO ?= go/go=/p' Makefile | grep . >>"$GITHUB_OUTPUT"
     - uses: actions/setup-go@v5
       with:
-        go-version: ${{ inputs.go-version || steps.release.outputs.go }}
+        go-version: ${{ steps.release.outputs.go }}
         check-latest: true
     - uses: actions/setup-java@v4
       with:
         distribution: temurin
-        java-version: "17"
+        java-version: "25"
     - uses: actions/setup-node@v4
       with:
-        node-version: "20"
+        node-version: "26"
     - uses: actions/setup-python@v5
       with:
-        python-version: "3.11"
+        python-version-file: .python-version
     - uses: mamba-org/setup-micromamba@v2
       with:
         init-shell: none

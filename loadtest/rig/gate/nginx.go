@@ -24,7 +24,7 @@ func findNginx() (path, module string, err error) {
 	if err != nil {
 		return "", "", fmt.Errorf("nginx -V: %w", err)
 	}
-	for _, field := range strings.Fields(string(built)) {
+	for field := range strings.FieldsSeq(string(built)) {
 		if field == "--with-stream" {
 			return path, "", nil
 		}

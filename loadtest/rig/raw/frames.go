@@ -82,7 +82,7 @@ func fixedResponse(key int16, port int32) []byte {
 		}
 		for i := range 10 {
 			t := kmsg.NewMetadataResponseTopic()
-			t.Topic = kmsg.StringPtr(fmt.Sprintf("topic-%d", i))
+			t.Topic = new(fmt.Sprintf("topic-%d", i))
 			for n := range int32(6) {
 				p := kmsg.NewMetadataResponseTopicPartition()
 				p.Partition = n

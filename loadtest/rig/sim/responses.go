@@ -223,7 +223,7 @@ func (c *Cluster) topicRemoteStorage(name string) codec.RemoteStorage {
 
 func deny(r *kmsg.DescribeConfigsResponseResource, reason *kerr.Error) {
 	r.ErrorCode = reason.Code
-	r.ErrorMessage = kmsg.StringPtr(reason.Description)
+	r.ErrorMessage = new(reason.Description)
 	r.Configs = nil
 }
 
@@ -237,9 +237,9 @@ func addConfig(r *kmsg.DescribeConfigsResponseResource, names []string, name str
 	config := kmsg.NewDescribeConfigsResponseResourceConfig()
 	config.Name = name
 	config.ConfigType = kmsg.ConfigTypeBoolean
-	config.Value, config.Source = kmsg.StringPtr("true"), source
+	config.Value, config.Source = new("true"), source
 	if value != codec.RemoteStorageEnabled {
-		config.Value = kmsg.StringPtr("false")
+		config.Value = new("false")
 		config.Source = kmsg.ConfigSourceDefaultConfig
 		config.IsDefault = true
 	}

@@ -14,9 +14,7 @@ import (
 	"encoding/asn1"
 	"encoding/pem"
 	"fmt"
-	"go/version"
 	"os"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -80,12 +78,6 @@ func (o *oracle) forms(t *testing.T) []form {
 	var many [][]byte
 	for i := range 1000 {
 		many = append(many, dns(fmt.Sprintf("host-%d.example.com", i)))
-	}
-	// Go parses this type of string from 1.27 on. The principal must then be the broker's.
-	universalString := form{name: "UniversalString", client: plain(subject("CN=universal:\x00\x00\x00a"))}
-	if version.Compare(runtime.Version(), "go1.27") < 0 {
-		universalString.cause = "unsupported string type"
-		universalString.documented = "UniversalString"
 	}
 	return []form{
 		{name: "cert-manager", client: plain(subject("O=printable:example", "CN=printable:orders"), rsaKey, both, names(dns("orders.shop.svc")), usage(x509.KeyUsageDigitalSignature|x509.KeyUsageKeyEncipherment))},
@@ -167,7 +159,7 @@ func (o *oracle) forms(t *testing.T) []form {
 		{"RSA-PSS key", openssl("rsa-pss", ""), "RSA-PSS", "RSA-PSS"},
 		{"_ in a PrintableString", plain(subject("CN=printable:svc_1")), "invalid PrintableString", "`_`"},
 		{"@ in a PrintableString", plain(subject("CN=printable:a@b")), "invalid PrintableString", "`@`"},
-		universalString,
+		{name: "UniversalString", client: plain(subject("CN=universal:\x00\x00\x00a"))},
 		{"critical directory constraint", leaf(ca(critical(permits(directory("O=example"))))), "such as directoryName", "critical name constraint"},
 		{"only a user principal name, critical", plain(critical(names(upn("a@corp.test")))), "critical extension 2.5.29.17", "critical `subjectAltName`"},
 		{"empty subject with a DNS name", plain(subject(), critical(names(dns("host.corp.test")))), "the subject is empty", "empty subject"},

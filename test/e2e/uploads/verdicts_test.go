@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -44,13 +45,11 @@ func TestVerdictsOnRealBrokers(t *testing.T) {
 func newPair(t *testing.T) *pair {
 	p := &pair{folder: t.TempDir()}
 	properties := kafka.Undisturbed()
-	for name, value := range map[string]string{
+	maps.Copy(properties, map[string]string{
 		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS",
 		"sasl.enabled.mechanisms": "PLAIN", "log.segment.bytes": "3000000", "replica.high.watermark.checkpoint.interval.ms": "500",
 		"listener.name.users.plain.sasl.jaas.config": `org.apache.kafka.common.security.plain.PlainLoginModule required user_some="secret" user_none="secret";`,
-	} {
-		properties[name] = value
-	}
+	})
 	users := []kafka.Listener{{Name: "USERS", Protocol: "SASL_PLAINTEXT"}}
 	var err error
 	p.Cluster, err = cluster.New(stand.Brokers(t, kafka.Options{

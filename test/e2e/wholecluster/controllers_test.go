@@ -47,7 +47,7 @@ func TestIsolatedController(t *testing.T) {
 			// The controller creates and alters; a broker forwards to it.
 			_, err := admin.CreateTopic(ctx, 2, 2, nil, "isolated")
 			must(t, err)
-			_, err = admin.AlterTopicConfigs(ctx, []kadm.AlterConfig{{Name: "retention.ms", Value: kadm.StringPtr("60000")}}, "isolated")
+			_, err = admin.AlterTopicConfigs(ctx, []kadm.AlterConfig{{Name: "retention.ms", Value: new("60000")}}, "isolated")
 			must(t, err)
 			must(t, cl.ProduceSync(ctx, kgo.StringRecord("a"), kgo.StringRecord("b")).FirstErr())
 			wantValues(t, "records", consume(t, ctx, cl, 2), []string{"a", "b"})

@@ -134,8 +134,7 @@ func (c cell) String() string {
 	case cellUnknown:
 		return "unknown"
 	case cellFailed:
-		var code *kerr.Error
-		if errors.As(c.err, &code) {
+		if code, ok := errors.AsType[*kerr.Error](c.err); ok {
 			return code.Message
 		}
 		return "unreachable"

@@ -65,7 +65,7 @@ func (b Build) Notes() (notes []string) {
 	return notes
 }
 
-// String returns "v0.1.0 (commit 1a2b3c4d5e6f, 2026-01-02T03:04:05Z) go1.26.0 linux/amd64".
+// String returns "v0.1.0 (commit 1a2b3c4d5e6f, 2026-01-02T03:04:05Z) go1.27.5 linux/amd64".
 func (b Build) String() string {
 	text := b.Version
 	if b.Revision != "" {

@@ -14,7 +14,7 @@ import (
 
 // testedGo lists the Go versions on which the scheduler tuning was tested. The tuning relies on
 // internals of the runtime. Add a version when TestOnlySysmonIsSlow and the tests of proxy/reactor pass with it.
-var testedGo = []string{"go1.26", "go1.27"}
+var testedGo = []string{"go1.27"}
 
 // without names a part of the tuning that this build leaves out. Only `make tuning` sets it, to measure that part.
 var without string
