@@ -16,7 +16,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"tiergate/loadtest/rig/kafka"
 	"tiergate/loadtest/rig/sim"
 	"tiergate/loadtest/rig/tierlog"
 )
@@ -102,7 +101,7 @@ listeners: [{name: clients, bootstrap: %q, nodes: "127.0.0.1:%d-%d", advertised_
 		if err := transactional.ProduceSync(ctx, inTransaction...).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
-		if err := kafka.EndTransaction(ctx, transactional, "ledger", kgo.TryCommit); err != nil {
+		if err := transactional.EndTransaction(ctx, kgo.TryCommit); err != nil {
 			t.Fatal(err)
 		}
 		var values []string

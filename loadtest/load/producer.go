@@ -13,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/loadtest/load/budget"
-	"tiergate/loadtest/rig/kafka"
 )
 
 // producer sends numbered records to one topic. Acknowledged records and values are reused, so
@@ -276,7 +275,7 @@ func (p *producer) transaction(ctx context.Context, stop <-chan struct{}, pace *
 	if len(sent) == 0 {
 		err = p.client.EndTransaction(ctx, end)
 	} else if err == nil {
-		err = kafka.EndTransaction(ctx, p.client, p.topic, end)
+		err = p.client.EndTransaction(ctx, end)
 	}
 	if err != nil {
 		return open, fmt.Errorf("end a transaction: %w", err)

@@ -159,7 +159,7 @@ func franzTraffic(t *testing.T, ctx context.Context, bootstrap, topic string) {
 	for _, end := range []kgo.TransactionEndTry{kgo.TryCommit, kgo.TryAbort} {
 		must(t, transactional.BeginTransaction())
 		produce(transactional, fmt.Sprintf("commit %v", bool(end)))
-		must(t, kafka.EndTransaction(ctx, transactional, topic, end))
+		must(t, transactional.EndTransaction(ctx, end))
 	}
 	transactional.Close()
 

@@ -19,7 +19,6 @@ import (
 	"go.uber.org/goleak"
 
 	"tiergate/codec"
-	"tiergate/loadtest/rig/kafka"
 	"tiergate/loadtest/rig/sim"
 	"tiergate/loadtest/rig/tierlog"
 )
@@ -385,7 +384,7 @@ func TestOpenTransactionHoldsTheStableOffset(t *testing.T) {
 	if got, want := end(0)+" "+end(1), "clicks-0:401/0 clicks-0:400/0"; got != want {
 		t.Errorf("open: %s, want %s", got, want)
 	}
-	if err := kafka.EndTransaction(ctx, cl, "clicks", kgo.TryCommit); err != nil {
+	if err := cl.EndTransaction(ctx, kgo.TryCommit); err != nil {
 		t.Fatal(err)
 	}
 	if got, want := end(0)+" "+end(1), "clicks-0:402/0 clicks-0:402/0"; got != want { // one more: the commit marker

@@ -26,7 +26,6 @@ import (
 
 	"tiergate/codec"
 	"tiergate/loadtest/rig/cluster"
-	"tiergate/loadtest/rig/kafka"
 	"tiergate/test/kit/stand"
 )
 
@@ -102,7 +101,7 @@ func (p *topic) transaction(n int, end kgo.TransactionEndTry) *topic {
 			return err
 		}
 		defer client.Close()
-		err = cmp.Or(client.BeginTransaction(), p.writeWith(client, n), kafka.EndTransaction(p.l.Ctx, client, p.name, end))
+		err = cmp.Or(client.BeginTransaction(), p.writeWith(client, n), client.EndTransaction(p.l.Ctx, end))
 		p.end++
 		return cmp.Or(err, p.reaches(codec.LatestTimestamp, p.end).err)
 	})

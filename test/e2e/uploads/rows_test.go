@@ -264,7 +264,7 @@ func shortTransactions(_ context.Context, tb *table, r *row) error {
 	open := false
 	tb.repeat(r, 4*time.Second, func(ctx context.Context) error {
 		if open {
-			if err := kafka.EndTransaction(ctx, producer, r.topic, kgo.TryCommit); err != nil {
+			if err := producer.EndTransaction(ctx, kgo.TryCommit); err != nil {
 				return err
 			}
 		}

@@ -138,7 +138,7 @@ func (c *franzCalls) produceAndConsume(t *testing.T, ctx context.Context) {
 	for text, end := range map[string]kgo.TransactionEndTry{"committed ": kgo.TryCommit, "aborted ": kgo.TryAbort} {
 		must(t, p.BeginTransaction())
 		c.send(t, ctx, p, c.topic, text, 100)
-		must(t, kafka.EndTransaction(ctx, p, c.topic, end))
+		must(t, p.EndTransaction(ctx, end))
 	}
 	p.Close()
 

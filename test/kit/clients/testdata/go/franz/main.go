@@ -7,7 +7,6 @@ package main
 import (
 	"context"
 	"slices"
-	"time"
 
 	"clients/calls"
 
@@ -132,20 +131,9 @@ func (c client) produce(ctx context.Context, text string, more ...kgo.Opt) (any,
 		return nil, err
 	}
 	if len(more) > 0 {
-		err = c.commit(ctx, cl)
+		err = cl.EndTransaction(ctx, kgo.TryCommit)
 	}
 	return len(batch), err
-}
-
-// commit waits until franz-go has stored the topic's partitions. kafka.EndTransaction in loadtest/rig explains why.
-func (c client) commit(ctx context.Context, cl *kgo.Client) error {
-	for ctx.Err() == nil {
-		if leader, _, err := cl.PartitionLeader(c.Topic, 0); leader >= 0 || err != nil {
-			return cl.EndTransaction(ctx, kgo.TryCommit)
-		}
-		time.Sleep(time.Millisecond)
-	}
-	return ctx.Err()
 }
 
 func (c client) consume(ctx context.Context, group string, more ...kgo.Opt) (any, error) {
