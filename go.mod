@@ -1,9 +1,13 @@
 module tiergate
 
-go 1.27.0
+go 1.27.5
 
 // Java accepts certificates with a negative serial number, and some authorities have one.
 godebug x509negativeserial=1
+
+// Brokers without ML-KEM get a key of X25519, as from Java's client. With Go's default, P-384, a handshake costs
+// tiergate and the broker about twice the CPU time.
+godebug tlsdemote256ecc=0
 
 require (
 	github.com/HdrHistogram/hdrhistogram-go v1.4.0

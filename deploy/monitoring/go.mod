@@ -1,6 +1,6 @@
 module tiergate/deploy/monitoring
 
-go 1.27.0
+go 1.27.5
 
 require (
 	github.com/prometheus/client_golang v1.25.0
