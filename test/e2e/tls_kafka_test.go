@@ -69,9 +69,9 @@ func (s *secured) testFaults(t *testing.T, ctx context.Context) {
 		{
 			// JSSE says so after the handshake of TLS 1.3.
 			"no certificate for a broker that wants one", mutualListener, tlsBlock,
-			service + `the broker does not accept the certificate of upstream.tls, or wants one and there is none (alert: bad certificate)"`,
+			service + `the broker does not accept the certificate of upstream.tls, or wants one and there is none (alert: certificate required)"`,
 			`msg="session closed: the other side ended TLS with an alert" listener=clients broker=bootstrap reason=tls_alert ` +
-				`error="the broker does not accept the certificate of upstream.tls, or wants one and there is none (alert: bad certificate)" suppressed=0`,
+				`error="the broker does not accept the certificate of upstream.tls, or wants one and there is none (alert: certificate required)" suppressed=0`,
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -84,6 +84,8 @@ func (s *secured) testFaults(t *testing.T, ctx context.Context) {
 				t.Error("a response through a tiergate that cannot reach its broker")
 			}
 			got := strings.ReplaceAll(strings.Join(g.awaitWarnings(t, ctx, 2), "\n"), address, "BROKER")
+			// Java 17 sends another alert than Java 25 if there is no certificate.
+			got = strings.ReplaceAll(got, "(alert: bad certificate)", "(alert: certificate required)")
 			if want := c.service + "\n" + c.session; got != want {
 				t.Errorf("warnings:\n%s\nwant:\n%s", got, want)
 			}
