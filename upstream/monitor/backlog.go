@@ -216,6 +216,9 @@ func (l *backlog) behind() bool {
 	return l.Wait != nil && l.Seen-l.NotDue > l.After/2 && (l.Wait.Due != 0 || !l.Wait.Delays)
 }
 
+// hasNewLeader reports whether the leader has led too briefly to have made the partition fall behind.
+func (l *backlog) hasNewLeader() bool { return l.Elected != 0 && l.Seen-l.Elected <= l.After/2 }
+
 // probeEvery returns the least time between two probes of the partition. By default, that is less than the interval.
 func (l *backlog) probeEvery() instant { return min(l.After/4, 25_000) }
 

@@ -189,6 +189,15 @@ func TestWaitingForAThreadInVain(t *testing.T) {
 	}
 	wantOutcome(t, "the partition with the thread", all[0], "overdue too_slow")
 	wantOutcome(t, "another one", all[9], "overdue too_slow")
+
+	// A partition that has only just come to this leader has waited for another reason.
+	for since, want := range map[instant]string{30 * second: "overdue", 90 * second: "overdue too_slow"} {
+		moved := *all[9]
+		moved.backlog.Elected = moved.backlog.Seen - since
+		if got := outcome(moved.verdictBy(smallSegments().config)); got != want {
+			t.Errorf("%v after an election: %s, want %s", since.sub(0), got, want)
+		}
+	}
 }
 
 // Each partition closes a segment every 10 minutes, and its copy takes 200 s.

@@ -92,7 +92,7 @@ func (p *Partition) verdictOnClosed(c topicConfig) overdue.Verdict {
 		return overdue.Verdict{State: overdue.CatchingUp, Evidence: overdue.Evidence{Queued: true}}
 	case trend == falling && queued:
 		return overdue.Without(overdue.MayBeQueued)
-	case trend == growing && isOverdue && (uploads || queued && l.knowsAttempts() && !l.copyIsLong()):
+	case trend == growing && isOverdue && !l.hasNewLeader() && (uploads || queued && l.knowsAttempts() && !l.copyIsLong()):
 		v.Evidence = overdue.Evidence{Cause: overdue.TooSlow}
 	case isOverdue:
 		v.Sought = w.Hold.Passed != lastStable || w.Attempts.Last != 0 || p.pace != nil && l.Seen-p.pace.Moved <= leastPause
