@@ -61,9 +61,9 @@ func (t *TLS) Config() *tls.Config {
 	} else if t.Certificate != nil {
 		c.Certificates = []tls.Certificate{*t.Certificate}
 	}
-	c.InsecureSkipVerify = t.Insecure
+	c.InsecureSkipVerify = t.Insecure //nolint:gosec // The user has asked for it.
 	if t.AnyHost && !t.Insecure {
-		c.InsecureSkipVerify = true
+		c.InsecureSkipVerify = true //nolint:gosec // VerifyConnection checks the chain.
 		c.VerifyConnection = verifier(c.RootCAs, "")
 	}
 	return c
@@ -80,7 +80,7 @@ func (t *TLS) ConfigFor(host string) *tls.Config {
 // VerifyAsJava makes a configuration that checks its ServerName do so by Java's rules.
 func VerifyAsJava(c *tls.Config) {
 	if !c.InsecureSkipVerify && c.ServerName != "" {
-		c.InsecureSkipVerify = true
+		c.InsecureSkipVerify = true //nolint:gosec // VerifyConnection checks the chain and the name.
 		c.VerifyConnection = verifier(c.RootCAs, c.ServerName)
 	}
 }

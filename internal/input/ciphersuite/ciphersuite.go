@@ -64,7 +64,7 @@ func Apply(c *tls.Config, names []string) {
 	c.CipherSuites = tls12
 	switch {
 	case len(tls12) > 0 && len(tls13) == 0:
-		c.MaxVersion = tls.VersionTLS12
+		c.MaxVersion = tls.VersionTLS12 //nolint:gosec // The operator has named no suite of TLS 1.3.
 	case len(tls12) == 0 && len(tls13) > 0:
 		c.MinVersion = tls.VersionTLS13
 	}

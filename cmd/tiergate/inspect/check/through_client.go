@@ -100,7 +100,7 @@ func (v *verification) newClient(ctx context.Context, store *certs.Store) (_ *ga
 	c.tlsFor = func(host string) *tls.Config {
 		settings := base.Clone()
 		settings.ServerName = host
-		settings.InsecureSkipVerify = true // VerifyConnection does all that. No exception that is made for brokers applies.
+		settings.InsecureSkipVerify = true //nolint:gosec // VerifyConnection checks the chain and the host, without the exceptions for brokers.
 		settings.VerifyConnection = func(state tls.ConnectionState) error { return c.verify(state.PeerCertificates, host, stores) }
 		return settings
 	}

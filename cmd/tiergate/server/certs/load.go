@@ -85,7 +85,7 @@ func loadUpstream(name string, t *config.UpstreamTLS) (*material, error) {
 	c := base(t.MinVersion, string(t.CipherSuites))
 	c.CurvePreferences = tlsgroup.IDs(tlsgroup.Split(string(t.Groups)))
 	c.ServerName = string(t.ServerName)
-	c.InsecureSkipVerify = t.InsecureSkipVerify // set by the operator; a warning is logged at the start
+	c.InsecureSkipVerify = t.InsecureSkipVerify //nolint:gosec // The operator has set it, and the start logs a warning.
 	m := &material{config: c}
 	if t.CAFile != "" {
 		list, err := t.ReadAuthorities(t.CAFile, m.warn)
@@ -95,7 +95,7 @@ func loadUpstream(name string, t *config.UpstreamTLS) (*material, error) {
 		c.RootCAs = tlsfile.Pool(list)
 		if t.SkipHostnameVerification {
 			anyHost := (&login.TLS{CAs: list, AnyHost: true}).Config()
-			c.InsecureSkipVerify = anyHost.InsecureSkipVerify
+			c.InsecureSkipVerify = anyHost.InsecureSkipVerify //nolint:gosec // VerifyConnection checks the chain.
 			c.VerifyConnection = anyHost.VerifyConnection
 		}
 		m.lives = append(m.lives, authoritiesLife(name, "ca_file", list))
