@@ -62,7 +62,7 @@ Find out whether uploads are late, where, and why. From Kafka 3.9 on, that needs
 The broker tools need no proxy either. "prepare" rebuilds a broker without copying what is uploaded, or restores lost partitions. ` +
 	`"replicas" finds damaged replicas.
 
-    tiergate prepare server.properties -b kafka-1:9092 --dry-run
+    tiergate prepare server.properties -b kafka-1:9091 --dry-run
     tiergate replicas -b kafka:9092`
 
 func main() {

@@ -32,6 +32,7 @@ func manualPage(app *kong.Application, version string) string {
 			}
 		}
 		paragraphs(&page, command.Detail)
+		paragraphs(&page, appendixOf(command))
 	}
 	return page.String()
 }

@@ -95,10 +95,7 @@ A log in not_compared has the reason unreadable_log, epochs_missing, unknown_rep
 	`If its partition has no leader and --accept-loss names it, the reason is loss_accepted.
 
 A log in recovery has the key unprotected if it is left to Kafka, although its leader would empty it. ` +
-	`The value is unclean_election, full_local_retention, copy_disabled, unknown, no_leader or no_room.
-
-To start a broker that is held back, WHICH CAN LOSE RECORDS FOR GOOD, give --accept-loss='*'. ` +
-	`If a restore keeps Kafka from starting, a run with --dry-run and without --restore also prints the command that undoes it.`
+	`The value is unclean_election, full_local_retention, copy_disabled, unknown, no_leader or no_room.`
 
 // Help returns the text for --help.
 func (c *PrepareCmd) Help() string {
@@ -111,9 +108,37 @@ For a stopped broker, it also checks whether a start would lose a partition, and
 		`and verified.
 
 A prepared replica reads older records from remote storage. docs/skipping.md says what that gives up. ` +
-		`docs/prepare.md has the steps, docs/restore.md those for --restore, and docs/commands.md the keys of --json.
+		`docs/prepare.md has the steps, docs/restore.md those for --restore, and docs/commands.md the keys of --json. ` +
+		`The reason codes are at the end of this help.
 
-A replica that does not skip is left to Kafka, which copies it as usual. The output says why, and --json has one of these reasons:
+Examples:
+
+    tiergate prepare /etc/kafka/server.properties -b kafka-1:9091 --dry-run
+    tiergate prepare /etc/kafka/server.properties -b kafka-1:9091
+    tiergate prepare /etc/kafka/server.properties -b kafka-1:9091 --protect
+    tiergate prepare /etc/kafka/server.properties --plan reassignment.json
+    tiergate prepare /etc/kafka/server.properties -b kafka-1:9091 --restore
+    tiergate prepare /etc/kafka/server.properties -b kafka-1:9091 --restore --checked 2,3,4
+
+To start a broker that is held back, WHICH CAN LOSE RECORDS FOR GOOD, give --accept-loss='*'. ` +
+		`If a restore keeps Kafka from starting, a run with --dry-run and without --restore also prints the command that undoes it.
+
+Exit codes:
+
+    0   the broker may start, after --checked in the printed order;
+        with --plan: the replicas are in sync and verified
+    1   it failed; each partition directory is whole or absent, and another
+        run does the rest
+    2   a start could lose a partition, a replica is not checked or verified,
+        the cluster knows none of the topics on the disk,
+        --timeout is over, or a dry run lacks numbers
+    3   stopped by a signal
+    64  invalid command line`
+}
+
+// Appendix implements appendixProvider.
+func (c *PrepareCmd) Appendix() string {
+	return `A replica that does not skip is left to Kafka, which copies it as usual. The output says why, and --json has one of these reasons:
 
 ` + sharedReasons + `
     leader_damaged           the leader lacks leader epochs; repair it first
@@ -128,28 +153,7 @@ A replica that does not skip is left to Kafka, which copies it as usual. The out
     log_dir_refused          --plan: the broker did not accept the log directory
     not_written              the run ended before the directory was written
 
-` + restoreReasons + `
-
-Examples:
-
-    tiergate prepare /etc/kafka/server.properties -b kafka-1:9091 --dry-run
-    tiergate prepare /etc/kafka/server.properties -b kafka-1:9091
-    tiergate prepare /etc/kafka/server.properties -b kafka-1:9091 --protect
-    tiergate prepare /etc/kafka/server.properties --plan reassignment.json
-    tiergate prepare /etc/kafka/server.properties -b kafka-1:9091 --restore
-    tiergate prepare /etc/kafka/server.properties -b kafka-1:9091 --restore --checked 2,3,4
-
-Exit codes:
-
-    0   the broker may start, after --checked in the printed order;
-        with --plan: the replicas are in sync and verified
-    1   it failed; each partition directory is whole or absent, and another
-        run does the rest
-    2   a start could lose a partition, a replica is not checked or verified,
-        the cluster knows none of the topics on the disk,
-        --timeout is over, or a dry run lacks numbers
-    3   stopped by a signal
-    64  invalid command line`
+` + restoreReasons
 }
 
 // withoutEmptyFlags lets `tiergate prepare` run before a broker's start although a variable in its command line is empty.
