@@ -29,6 +29,9 @@
 // "delete locally", set local.retention.ms=1 until the earliest local offset is the log end, and then set it
 // back to -2.
 //
+// The first two defects show on Kafka 3.9.1, 4.1.1 and 4.4.0, the aborted records on 4.1.1 and 4.4.0, the loss after
+// turning remote storage off and on shows on 3.9.1 and 4.1.1, and the loss of a new upload on 4.4.0.
+//
 // A failed download loses remote data. TierStateMachine.buildRemoteLogAuxState truncates the log before it downloads the
 // leader epochs. If the download fails and the fetch state is renewed, the follower goes on without them:
 //
