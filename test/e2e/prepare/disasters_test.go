@@ -249,6 +249,9 @@ func (r *round) judge() {
 			worse++
 			r.T.Errorf("%v\n\tafter: %s", h.prepared.err, steps)
 			r.showLogsOf(h.prepared.name)
+		case h.lostExcused:
+			inherent++
+			r.T.Logf("worse, as with any skip: it lacks records below %d\n\tafter: %s", h.excusedBelow, steps)
 		}
 	}
 	r.T.Logf("-seed %d: %d histories in %s; %d with a skip, %d with an excuse, "+

@@ -4,7 +4,9 @@
 package prepare
 
 import (
+	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -16,7 +18,10 @@ import (
 
 // TestSecondFailuresBesideKafka runs one round of random histories in which node 3 leads with an old disk, and dies
 // between prepare and the start of node 2. Kafka elects node 2, or the operator does after the printed restore, or the
-// partition waits for node 3. Nothing is excused.
+// partition waits for node 3.
+//
+// One loss is inherent in any skip, and comes before prepare runs: once node 3 is elected, it can delete or overlay the
+// remote segments below the start of node 2. Only then are the records below that start excused. The kept log never had them.
 func TestSecondFailuresBesideKafka(t *testing.T) {
 	stand.Tier(t, stand.Release)
 	for _, version := range stand.Repeats(kafka.Kafka41, kafka.Kafka39, kafka.Kafka44) {
@@ -80,6 +85,7 @@ func (r *round) leadFromSnapshot() {
 		if n == 0 && !h.unclean {
 			return
 		}
+		h.belowSkip = h.remoteBelowSkip()
 		h.electByHand(3)
 		if n < 3 {
 			h.write()
@@ -92,6 +98,7 @@ func (r *round) failBeforeTheStart() {
 	res := r.protect(2)
 	r.note("3 DIES BEFORE 2 STARTS")
 	r.kill(3)
+	r.each((*twins).excuseChangesBelowSkip)
 	r.StartNode(2)
 
 	var restored []string
@@ -120,6 +127,19 @@ func (r *round) failBeforeTheStart() {
 			h.compareRecords(2)
 		}
 	})
+}
+
+// remoteBelowSkip returns the remote segments that begin below the start of the replica that has skipped.
+func (h *twins) remoteBelowSkip() []string {
+	skip := fmt.Sprintf("%020d", h.skippedTo)
+	return slices.DeleteFunc(h.prepared.remoteFiles(""), func(file string) bool { return filepath.Base(file) >= skip })
+}
+
+func (h *twins) excuseChangesBelowSkip() {
+	if h.electedByHand && !slices.Equal(h.belowSkip, h.remoteBelowSkip()) {
+		h.excusedBelow = h.skippedTo
+		h.note("(3 has changed the remote log below the skip)")
+	}
 }
 
 // protect runs prepare before a start, which no history may hold back.

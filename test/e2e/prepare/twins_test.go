@@ -39,6 +39,10 @@ type twins struct {
 	skippedTo int64
 	// excusedBelow is the offset below which a loss is inherent in any skip.
 	excusedBelow int64
+	// lostExcused means that such a loss has happened.
+	lostExcused bool
+	// belowSkip has the remote segments below skippedTo, as they were before an election by hand.
+	belowSkip    []string
 	deletedBelow int64
 	// snapshotSkipped means that the snapshot of node 2 has a log that has skipped, and so relies on remote storage.
 	// outdated means that a step since then may have deleted or overlaid those remote segments.
@@ -270,11 +274,13 @@ func (h *twins) compareRecords(node int32) {
 
 // difference returns an error if the prepared twin has lost records, or has brought deleted ones back.
 func (h *twins) difference(got, want []cluster.Record) error {
-	lost := slices.DeleteFunc(offsetsOnlyIn(want, got), func(offset int64) bool { return offset < h.excusedBelow })
+	missing := offsetsOnlyIn(want, got)
+	lost := slices.DeleteFunc(slices.Clone(missing), func(offset int64) bool { return offset < h.excusedBelow })
 	revived := slices.DeleteFunc(offsetsOnlyIn(got, want), func(offset int64) bool { return offset >= h.deletedBelow })
 	if len(lost)+len(revived) > 0 {
 		return fmt.Errorf("it delivers %d records, and with Kafka alone %d; lost %v, deleted but back %v", len(got), len(want), lost, revived)
 	}
+	h.lostExcused = h.lostExcused || len(missing) > 0
 	return nil
 }
 
