@@ -34,6 +34,7 @@ var (
 	errTooManySessions = errors.New("the limit of sessions is reached (max_sessions, or what ulimit -n allows)")
 	errTooManyOfClient = errors.New("max_sessions_per_client is reached")
 	errDisplaced       = errors.New("all sessions are taken, and this client address has the most of them")
+	errDormant         = errors.New("the session is stuck in a frame")
 	errHost            = errors.New("this client would gain permissions that its own host lacks")
 )
 
@@ -103,16 +104,16 @@ type admission struct {
 	max, maxPerClient int
 	open              int
 	// clients counts the sessions of each address, and shares those of each share (see shareOf).
-	clients, shares map[netip.Addr]int
+	clients, shares census[netip.Addr]
 	// dormant counts the dormant sessions of each share that has any.
-	dormant map[netip.Addr]int
-	// sizes is how many shares there are of each size, largest the largest size.
-	sizes   map[int]int
+	dormant census[netip.Addr]
+	// sizes is how many shares there are of each size above 0, largest the largest size.
+	sizes   census[int]
 	largest int
 }
 
 func newAdmission() admission {
-	return admission{clients: map[netip.Addr]int{}, shares: map[netip.Addr]int{}, dormant: map[netip.Addr]int{}, sizes: map[int]int{}}
+	return admission{clients: census[netip.Addr]{}, shares: census[netip.Addr]{}, dormant: census[netip.Addr]{}, sizes: census[int]{}}
 }
 
 // bound changes the limits. Existing sessions stay open, even above the new limits.
@@ -145,18 +146,15 @@ func (a *admission) claims(share netip.Addr) bool { return a.shares[share]+1 < a
 
 // enter counts a session in.
 func (a *admission) enter(peer net.Addr) error {
-	addr := addrOf(peer)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	switch {
-	case a.maxPerClient > 0 && a.clients[addr] >= a.maxPerClient: // first: no other session is to end for it
+	case a.maxPerClient > 0 && a.clients[addrOf(peer)] >= a.maxPerClient: // first: no other session is to end for it
 		return fmt.Errorf("%w: %d", errTooManyOfClient, a.maxPerClient)
 	case a.full():
 		return a.tooMany()
 	}
-	a.open++
-	a.clients[addr]++
-	a.resize(shareOf(peer), 1)
+	a.count(peer, 1)
 	return nil
 }
 
@@ -164,29 +162,16 @@ func (a *admission) enter(peer net.Addr) error {
 func (a *admission) leave(peer net.Addr) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.open--
-	a.resize(shareOf(peer), -1)
-	addr := addrOf(peer)
-	a.clients[addr]--
-	if a.clients[addr] <= 0 {
-		delete(a.clients, addr)
-	}
+	a.count(peer, -1)
 }
 
-// resize changes the number of sessions of a share by one.
-func (a *admission) resize(share netip.Addr, by int) {
-	size := a.shares[share]
-	a.sizes[size]--
-	if a.sizes[size] <= 0 {
-		delete(a.sizes, size)
-	}
-	size += by
-	if size == 0 {
-		delete(a.shares, share)
-	} else {
-		a.shares[share] = size
-		a.sizes[size]++
-	}
+// count changes the number of sessions of a client by one.
+func (a *admission) count(peer net.Addr, by int) {
+	a.open += by
+	a.clients.add(addrOf(peer), by)
+	size := a.shares.add(shareOf(peer), by)
+	a.sizes.add(size-by, -1)
+	a.sizes.add(size, 1)
 	a.largest = max(a.largest, size)
 	if a.sizes[a.largest] == 0 {
 		a.largest = size // it has just shrunk
@@ -253,20 +238,18 @@ func (s *Server) admit(peer net.Addr) error {
 		}
 	}
 	if share, n := s.admission.heaviest(peer); n > 0 {
-		s.displace(share, n)
+		s.displace(n, func(se *session) bool { return shareOf(se.peer) == share }, reasonDisplaced, errDisplaced)
 		return s.admission.enter(peer)
 	}
 	return err
 }
 
-// displace ends n sessions of a share. It chooses idle sessions first, and among them those that have been inactive
+// displace ends n of the eligible sessions. It chooses idle sessions first, and among them those that have been inactive
 // the longest.
-func (s *Server) displace(share netip.Addr, n int) {
-	s.closeSessions(func(se *session) bool { return shareOf(se.peer) == share },
-		func(all []candidate) []candidate { return idlest(all, n) },
-		reasonDisplaced, func(*session) error {
-			return fmt.Errorf("%w: the limit is %d (max_sessions, or what ulimit -n allows)", errDisplaced, s.admission.limit())
-		})
+func (s *Server) displace(n int, eligible func(*session) bool, why reason, cause error) {
+	s.closeSessions(eligible, func(all []candidate) []candidate { return idlest(all, n) }, why, func(*session) error {
+		return fmt.Errorf("%w: the limit is %d (max_sessions, or what ulimit -n allows)", cause, s.admission.limit())
+	})
 }
 
 // idlest returns the n that are displaced first.

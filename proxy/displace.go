@@ -21,6 +21,23 @@ const (
 	floodPart = 8
 )
 
+// census has a count for each key, such as an address or a share. All rules that choose whom to close read such counts.
+//
+// pending and admission keep their own counts, each under its own lock. With one lock for both, an event loop that ends a
+// session would wait while a newcomer scans all pending connections.
+type census[K comparable] map[K]int
+
+// add changes a count, and returns it. A key whose count is 0 is deleted, so clients that have left take no memory.
+func (c census[K]) add(key K, n int) int {
+	n += c[key]
+	if n == 0 {
+		delete(c, key)
+	} else {
+		c[key] = n
+	}
+	return n
+}
+
 // mayDisplace is the rule at every limit: a newcomer displaces connections of its own share, or of a share that has
 // more connections. own and theirs count what the limit counts, without the newcomer.
 func mayDisplace(newcomer netip.Addr, own int, share netip.Addr, theirs int) bool {

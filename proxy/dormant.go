@@ -4,7 +4,6 @@
 package proxy
 
 import (
-	"fmt"
 	"net/netip"
 	"time"
 
@@ -83,10 +82,7 @@ func (s *session) noteDormancy() {
 func (a *admission) countDormant(share netip.Addr, by int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.dormant[share] += by
-	if a.dormant[share] == 0 {
-		delete(a.dormant, share)
-	}
+	a.dormant.add(share, by)
 }
 
 // mostDormant returns the share with the most dormant sessions that a newcomer may displace, and how many of them to
@@ -119,8 +115,5 @@ func (s *Server) displaceDormant(newcomer netip.Addr) {
 		}
 		return se.dormant && shareOf(se.peer) == share
 	}
-	s.closeSessions(eligible, func(all []candidate) []candidate { return idlest(all, n) }, reasonDormant, func(*session) error {
-		return fmt.Errorf("the session is stuck in a frame: the limit is %d (max_sessions, or what ulimit -n allows)",
-			s.admission.limit())
-	})
+	s.displace(n, eligible, reasonDormant, errDormant)
 }

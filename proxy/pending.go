@@ -84,18 +84,12 @@ type pendingLimits struct {
 // tally counts connections, in all and for each share.
 type tally struct {
 	total  int
-	shares map[netip.Addr]int
+	shares census[netip.Addr]
 }
 
 func (t *tally) add(share netip.Addr, n int) {
-	if t.shares == nil {
-		t.shares = map[netip.Addr]int{}
-	}
 	t.total += n
-	t.shares[share] += n
-	if t.shares[share] == 0 {
-		delete(t.shares, share)
-	}
+	t.shares.add(share, n)
 }
 
 // wait is what pending knows of a connection.
@@ -123,6 +117,7 @@ type wait struct {
 func newPending(sessions *admission) *pending {
 	p := &pending{
 		sessions: sessions, left: make(chan struct{}, 1), finished: make(chan struct{}, 1), all: map[*arrival]*wait{}, maxBytes: maxPendingBytes,
+		connections: tally{shares: census[netip.Addr]{}}, handshakes: tally{shares: census[netip.Addr]{}},
 	}
 	p.door.bound(1)
 	return p
