@@ -5,6 +5,7 @@ package main
 
 import (
 	"context"
+	"os"
 
 	"tiergate/loadtest/rig/gate"
 )
@@ -21,4 +22,18 @@ func (f BinaryFlag) binary(ctx context.Context, folder string) (string, error) {
 		return f.Tiergate, nil
 	}
 	return gate.Binary(ctx, folder)
+}
+
+// withBinary calls use with the path of tiergate. If tiergate has to be built, the build is removed afterwards.
+func (f BinaryFlag) withBinary(ctx context.Context, use func(binary string) error) error {
+	folder, err := os.MkdirTemp("", "tiergate-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(folder)
+	binary, err := f.binary(ctx, folder)
+	if err != nil {
+		return err
+	}
+	return use(binary)
 }

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"os"
 	"time"
 
 	"tiergate/internal/program"
@@ -61,20 +60,14 @@ func (c *DemoCmd) Validate() error {
 
 // Run ends at the first SIGINT or SIGTERM.
 func (c *DemoCmd) Run(stop program.Stop, env *Env) error {
-	folder, err := os.MkdirTemp("", "tiergate-")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(folder)
-	binary, err := c.binary(stop.Soon, folder)
-	if err != nil {
-		return err
-	}
-	o := demo.Options{Binary: binary, Brokers: c.Brokers, Port: int(c.Port), Out: env.Out}
+	o := demo.Options{Brokers: c.Brokers, Port: int(c.Port), Out: env.Out}
 	if c.Keep {
 		o.Pace = c.Pace
 	}
-	err = demo.Run(stop.Soon, o)
+	err := c.withBinary(stop.Soon, func(binary string) error {
+		o.Binary = binary
+		return demo.Run(stop.Soon, o)
+	})
 	if errors.Is(err, demo.ErrDiffers) {
 		fmt.Fprintln(env.Err, "tiergate-loadtest:", err)
 		return &program.Exit{Code: program.ExitIncomplete}

@@ -7,7 +7,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"os"
 	"time"
 
 	"tiergate/internal/program"
@@ -70,20 +69,15 @@ func (c *FollowerCmd) Run(stop program.Stop, env *Env) error {
 	if err := kafka.Check(stop.Soon, c.Kafka...); err != nil {
 		return err
 	}
-	dir, err := os.MkdirTemp("", "tiergate-follower-")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(dir)
-	binary, err := c.binary(stop.Soon, dir)
-	if err != nil {
-		return err
-	}
+	return c.withBinary(stop.Soon, func(binary string) error { return c.run(stop.Soon, binary, env) })
+}
+
+func (c *FollowerCmd) run(ctx context.Context, binary string, env *Env) error {
 	if _, err := reportFolder(c.Out, env); err != nil {
 		return err
 	}
 	began := time.Now()
-	results, runErr := c.measure(stop.Soon, binary, slog.New(slog.NewTextHandler(env.Err, nil)))
+	results, runErr := c.measure(ctx, binary, slog.New(slog.NewTextHandler(env.Err, nil)))
 	var faults []string
 	if runErr != nil {
 		faults = []string{runErr.Error()}

@@ -7,7 +7,6 @@ import (
 	"cmp"
 	"fmt"
 	"log/slog"
-	"os"
 
 	"tiergate/internal/program"
 	"tiergate/loadtest/follower"
@@ -52,14 +51,7 @@ func (c *PrepareCmd) Run(stop program.Stop, env *Env) error {
 	if _, err := kafka.Fetch(stop.Soon, version, slog.New(slog.NewTextHandler(env.Err, nil))); err != nil {
 		return err
 	}
-	dir, err := os.MkdirTemp("", "tiergate-")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(dir)
-	binary, err := c.binary(stop.Soon, dir)
-	if err != nil {
-		return err
-	}
-	return follower.ShowPrepare(stop.Soon, follower.PrepareOptions{Version: version, Binary: binary, Out: env.Out})
+	return c.withBinary(stop.Soon, func(binary string) error {
+		return follower.ShowPrepare(stop.Soon, follower.PrepareOptions{Version: version, Binary: binary, Out: env.Out})
+	})
 }

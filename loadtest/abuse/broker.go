@@ -23,12 +23,9 @@ import (
 
 // Every partition has the same log. It is tiered and uploaded up to offset 99, so -6 returns 100.
 const (
-	lastUploaded    = 99
-	logEnd          = 200
-	pendingUpload   = lastUploaded + 1
-	pendingUploadTS = -6
-	latestTieredTS  = -5
-	latestTS        = -1
+	lastUploaded  = 99
+	logEnd        = 200
+	pendingUpload = lastUploaded + 1
 )
 
 // The client ids of well-behaved clients and of requests that get the large response.
@@ -252,11 +249,11 @@ func answerListOffsets(request *kmsg.ListOffsetsRequest, r *kmsg.ListOffsetsResp
 		for i, p := range asked.Partitions {
 			offset := int64(0)
 			switch p.Timestamp {
-			case pendingUploadTS:
+			case codec.EarliestPendingUploadTimestamp:
 				offset = pendingUpload
-			case latestTieredTS:
+			case codec.LatestTieredTimestamp:
 				offset = lastUploaded
-			case latestTS:
+			case codec.LatestTimestamp:
 				offset = logEnd
 			}
 			t.Partitions[i] = kmsg.ListOffsetsResponseTopicPartition{Partition: p.Partition, Timestamp: -1, Offset: offset}

@@ -6,7 +6,6 @@ package abuse
 import (
 	"context"
 	"crypto/tls"
-	"encoding/binary"
 	"fmt"
 	"io"
 	"net"
@@ -17,6 +16,7 @@ import (
 
 	"tiergate/codec"
 	"tiergate/internal/program"
+	"tiergate/loadtest/rig/kafka"
 )
 
 // between is how long a well-behaved client waits after an exchange.
@@ -34,24 +34,12 @@ func apiVersions() []byte {
 	return frame(ordinaryClient, r, 3)
 }
 
-func metadata(client string) []byte {
-	t := kmsg.NewMetadataRequestTopic()
-	t.Topic = new("orders")
-	r := kmsg.NewPtrMetadataRequest()
-	r.Topics = append(r.Topics, t)
-	return frame(client, r, 12)
-}
+func metadata(client string) []byte { return frame(client, kafka.MetadataRequest("orders"), 12) }
 
 // listOffsets requests -6 of n partitions.
 func listOffsets(n int) []byte {
-	t := kmsg.NewListOffsetsRequestTopic()
-	t.Topic = "orders"
-	t.Partitions = make([]kmsg.ListOffsetsRequestTopicPartition, n)
-	for i := range t.Partitions {
-		t.Partitions[i] = kmsg.ListOffsetsRequestTopicPartition{Partition: int32(i), CurrentLeaderEpoch: -1, Timestamp: pendingUploadTS}
-	}
-	r := kmsg.NewPtrListOffsetsRequest()
-	r.ReplicaID, r.Topics = -1, append(r.Topics, t)
+	r := kafka.ListOffsetsRequest([]string{"orders"}, kafka.Partitions(int32(n)), codec.EarliestPendingUploadTimestamp)
+	r.TimeoutMillis = 15_000
 	return frame(ordinaryClient, r, 11)
 }
 
@@ -112,23 +100,16 @@ func (w way) exchange(ctx context.Context, within time.Duration) error {
 	return nil
 }
 
-// ask sends a request and returns the response without its size field.
+// ask sends a request and returns the response frame.
 func ask(c io.ReadWriter, request []byte) ([]byte, error) {
 	if _, err := c.Write(request); err != nil {
 		return nil, err
 	}
-	size, err := readSize(c)
+	response, err := kafka.ReadResponse(c, 1<<20)
 	if err != nil {
 		return nil, err
 	}
-	if size > 1<<20 {
-		return nil, fmt.Errorf("a response of %d bytes", size)
-	}
-	response := make([]byte, size)
-	if _, err := io.ReadFull(c, response); err != nil {
-		return nil, err
-	}
-	if got, want := int32(binary.BigEndian.Uint32(response)), codec.RequestCorrelationID(request); got != want {
+	if got, want := codec.ResponseCorrelationID(response), codec.RequestCorrelationID(request); got != want {
 		return nil, fmt.Errorf("correlation id %d, want %d", got, want)
 	}
 	return response, nil
@@ -136,12 +117,11 @@ func ask(c io.ReadWriter, request []byte) ([]byte, error) {
 
 // checkOffset checks the response to -6 of one partition.
 func checkOffset(response []byte) error {
-	r := kmsg.NewPtrListOffsetsResponse()
-	r.SetVersion(11)
-	const head = 4 + 1 // correlation id, no tags
-	if err := r.ReadFrom(response[head:]); err != nil {
+	decoded, err := kafka.DecodeResponse(codec.KeyListOffsets, 11, response)
+	if err != nil {
 		return err
 	}
+	r := decoded.(*kmsg.ListOffsetsResponse)
 	if len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 || r.Topics[0].Partitions[0].Offset != pendingUpload {
 		return fmt.Errorf("%+v, want offset %d", r.Topics, pendingUpload)
 	}

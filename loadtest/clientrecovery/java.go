@@ -8,7 +8,6 @@ import (
 	_ "embed" // for the Java source
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -19,20 +18,6 @@ import (
 
 //go:embed Clients.java
 var javaSource []byte
-
-// compileJava writes the classes of Clients.java to dir.
-func compileJava(ctx context.Context, jars kafka.Jars, dir string) error {
-	source := filepath.Join(dir, "Clients.java")
-	if err := os.WriteFile(source, javaSource, 0o644); err != nil {
-		return err
-	}
-	cmd := exec.CommandContext(ctx, "javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", jars.ClassPath(), "-d", dir, source)
-	output, err := cmd.CombinedOutput()
-	if err != nil {
-		return fmt.Errorf("compile the Java clients: %w\n%s", err, output)
-	}
-	return nil
-}
 
 // startJava runs Kafka's own clients until the scene ends. They share one process, so its start and its garbage collections
 // delay all routes alike.

@@ -171,7 +171,7 @@ func newLab(ctx context.Context, options Options, chosen []event) (*lab, error) 
 		return nil, err
 	}
 	if slices.Contains(options.Libraries, Java) {
-		if err := compileJava(ctx, l.cluster.Jars(), options.Dir); err != nil {
+		if err := l.cluster.Jars().Compile(ctx, "Clients", javaSource, options.Dir, options.Dir); err != nil {
 			l.cluster.Close()
 			return nil, err
 		}

@@ -218,9 +218,7 @@ func (s *scene) restoreLeaders(ctx context.Context) error {
 
 // awaitAll waits until the clients have passed count records in every partition. The error names a client that has not.
 func (s *scene) awaitAll(ctx context.Context, clients []*client, count int, limit time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	return kafka.Poll(ctx, "the clients", func(context.Context) error {
+	return kafka.PollFor(ctx, limit, "the clients", func(context.Context) error {
 		for _, c := range clients {
 			if !c.reached(count) {
 				return fmt.Errorf("%s is behind", c.id)

@@ -8,15 +8,16 @@ package demo
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"strconv"
 	"strings"
 	"time"
 
 	"tiergate/codec"
+	"tiergate/internal/output"
 	"tiergate/loadtest/rig/gate"
 	"tiergate/loadtest/rig/kafka"
 	"tiergate/loadtest/rig/sim"
@@ -93,10 +94,7 @@ func (d *demo) startProxy(ctx context.Context, binary string, port int) (stop fu
 		port = ports[0]
 	}
 	d.through = kafka.Loopback(port)
-	config, err := proxyConfig(d.cluster.Addresses(), port)
-	if err != nil {
-		return nil, err
-	}
+	config := proxyConfig(d.cluster.Addresses(), port)
 	if d.monitor {
 		config += "monitor:\n  interval: 2s\n"
 	}
@@ -115,10 +113,9 @@ func (d *demo) startProxy(ctx context.Context, binary string, port int) (stop fu
 
 // proxyConfig is what somebody would write in a file to run tiergate in front of the
 // simulated brokers.
-func proxyConfig(brokers []string, port int) (string, error) {
-	servers, err := json.Marshal(brokers) // JSON is YAML
+func proxyConfig(brokers []string, port int) string {
 	return fmt.Sprintf(`upstream:
-  bootstrap_servers: %s
+  bootstrap_servers: [%s]
 listeners:
   - name: demo
     bootstrap: "127.0.0.1:%d"
@@ -126,7 +123,7 @@ listeners:
     advertised_host: "127.0.0.1"
 log:
   level: warn
-`, servers, port, port+1, port+len(brokers)), err
+`, output.Join(brokers, ", ", strconv.Quote), port, port+1, port+len(brokers))
 }
 
 // keep lets the logs move at the given pace until ctx ends.
@@ -178,8 +175,7 @@ const (
 func (d *demo) move(step int) error {
 	n := 0
 	for _, t := range d.topics {
-		p := int32(0)
-		for range t.Partitions {
+		for p := range int32(len(t.Partitions)) {
 			n++
 			records := int64(10 + (7*n)%30)
 			upload := (step+n)%uploadEvery == 0 && (t.Name != stuckTopic || p != stuckPartition)
@@ -193,7 +189,6 @@ func (d *demo) move(step int) error {
 			if err != nil {
 				return err
 			}
-			p++
 		}
 	}
 	return d.cluster.RecordUploads()

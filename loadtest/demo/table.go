@@ -16,6 +16,7 @@ import (
 
 	"tiergate/codec"
 	"tiergate/internal/output"
+	"tiergate/loadtest/rig/kafka"
 	"tiergate/loadtest/rig/tierlog"
 )
 
@@ -117,17 +118,13 @@ func newClient(bootstrap ...string) (*kgo.Client, error) {
 }
 
 func (d *demo) introduce(ctx context.Context, direct, through *kgo.Client) error {
-	own, err := listOffsetsVersions(ctx, direct)
+	oldest, newest, err := kafka.Versions(ctx, direct, codec.KeyListOffsets)
 	if err != nil {
 		return fmt.Errorf("request the versions of the cluster: %w", err)
 	}
-	offered, err := listOffsetsVersions(ctx, through)
+	_, offered, err := kafka.Versions(ctx, through, codec.KeyListOffsets)
 	if err != nil {
 		return fmt.Errorf("request the versions of tiergate: %w", err)
-	}
-	brokers := "1 broker"
-	if n := len(d.cluster.Addresses()); n != 1 {
-		brokers = fmt.Sprintf("%d brokers", n)
 	}
 	_, err = fmt.Fprintf(d.out, `Kafka 4.2 and later return the first offset of a partition that is not uploaded
 to tiered storage yet (ListOffsets timestamp -6, "earliest pending upload").
@@ -137,46 +134,24 @@ Older brokers do not support it. This demo simulates a Kafka 4.1 cluster of
 Directly: the brokers support ListOffsets up to version %d, and -6 needs 11.
 A Kafka 4.3 client fails:
   "%s
-  %s"
+  The supported range is [%d,%d]."
 Through tiergate: it advertises ListOffsets up to version %d. The same client
 gets a response. The brokers are not changed.
 
-`, brokers, own.MaxVersion, javaRefusal, javaRange(own), offered.MaxVersion)
+`, output.Count(len(d.cluster.Addresses()), "broker"), newest, javaRefusal, oldest, newest, offered)
 	return err
 }
 
-// listOffsetsVersions is the ListOffsets row of ApiVersions.
-func listOffsetsVersions(ctx context.Context, client *kgo.Client) (kmsg.ApiVersionsResponseApiKey, error) {
-	request := kmsg.NewPtrApiVersionsRequest()
-	request.ClientSoftwareName, request.ClientSoftwareVersion = "tiergate-demo", "1"
-	response, err := request.RequestWith(ctx, client)
-	if err != nil {
-		return kmsg.ApiVersionsResponseApiKey{}, err
-	}
-	for _, row := range response.ApiKeys {
-		if row.ApiKey == kmsg.ListOffsets.Int16() {
-			return row, nil
-		}
-	}
-	return kmsg.ApiVersionsResponseApiKey{}, errors.New("ApiVersions has no row for ListOffsets")
-}
-
-// javaRefusal and javaRange are the message of the UnsupportedVersionException that the
+// javaRefusal begins the message of the UnsupportedVersionException that the
 // Java client throws. Source: org.apache.kafka.clients.NodeApiVersions.latestUsableVersion.
 const javaRefusal = "The node does not support LIST_OFFSETS with version in range [11,11]."
-
-func javaRange(own kmsg.ApiVersionsResponseApiKey) string {
-	return fmt.Sprintf("The supported range is [%d,%d].", own.MinVersion, own.MaxVersion)
-}
 
 // rows requests all offsets of every partition.
 func (d *demo) rows(ctx context.Context, direct, through *kgo.Client) ([]row, error) {
 	var rows []row
 	for _, t := range d.topics {
-		p := int32(0)
-		for range t.Partitions {
+		for p := range int32(len(t.Partitions)) {
 			rows = append(rows, row{at: position{t.Name, p}})
-			p++
 		}
 	}
 	for _, column := range []struct {
@@ -212,17 +187,9 @@ func (d *demo) rows(ctx context.Context, direct, through *kgo.Client) ([]row, er
 // list requests one timestamp from the leaders of all partitions.
 func list(ctx context.Context, client *kgo.Client, timestamp int64, of []row) (map[position]listed, error) {
 	request := kmsg.NewPtrListOffsetsRequest()
-	request.ReplicaID = tierlog.ConsumerReplicaID
-	for _, r := range of {
-		if n := len(request.Topics); n == 0 || request.Topics[n-1].Topic != r.at.topic {
-			t := kmsg.NewListOffsetsRequestTopic()
-			t.Topic = r.at.topic
-			request.Topics = append(request.Topics, t)
-		}
-		p := kmsg.NewListOffsetsRequestTopicPartition()
-		p.Partition, p.Timestamp = r.at.partition, timestamp
-		t := &request.Topics[len(request.Topics)-1]
-		t.Partitions = append(t.Partitions, p)
+	for _, r := range of { // The client groups the partitions by leader and topic.
+		one := kafka.ListOffsetsRequest([]string{r.at.topic}, []int32{r.at.partition}, timestamp)
+		request.Topics = append(request.Topics, one.Topics...)
 	}
 	results := make(map[position]listed, len(of))
 	for _, shard := range client.RequestSharded(ctx, request) {

@@ -21,7 +21,8 @@ import (
 
 // The load of MeasureCost.
 const (
-	costPartitions = 6
+	// CostPartitions is the number of partitions that SendPaced writes to.
+	CostPartitions = 6
 	costValueSize  = 1024
 	// costPace is the time between two records of the latency measurement.
 	costPace = time.Millisecond
@@ -89,7 +90,7 @@ func MeasureCost(ctx context.Context, o CostOptions) ([]Cost, error) {
 	paths := []producer{{brokers, client, "direct", []int32{bypassed, proxied}}, {brokers, client, "proxied", []int32{proxied, bypassed}}}
 	for _, p := range paths {
 		// With a minimum of 2, every acknowledgement waits for the follower.
-		if err := brokers.CreateAssigned(ctx, p.topic, costPartitions, p.replicas, map[string]string{"min.insync.replicas": "2"}); err != nil {
+		if err := brokers.CreateAssigned(ctx, p.topic, CostPartitions, p.replicas, map[string]string{"min.insync.replicas": "2"}); err != nil {
 			return nil, err
 		}
 	}
@@ -138,7 +139,7 @@ func (p producer) measure(ctx context.Context, o CostOptions) (CostRound, error)
 		return CostRound{}, err
 	}
 	began := time.Now()
-	if _, err := p.send(ctx, o.Records, 0); err != nil {
+	if _, err := SendPaced(ctx, p.client, p.topic, o.Records, 0); err != nil {
 		return CostRound{}, err
 	}
 	r := CostRound{MiBPerSecond: float64(o.Records) * costValueSize / (1 << 20) / time.Since(began).Seconds()}
@@ -147,7 +148,7 @@ func (p producer) measure(ctx context.Context, o CostOptions) (CostRound, error)
 		return CostRound{}, err
 	}
 	r.ProxyCPU = time.Duration((after - before) * float64(time.Second))
-	latencies, err := p.send(ctx, o.PacedRecords, costPace)
+	latencies, err := SendPaced(ctx, p.client, p.topic, o.PacedRecords, costPace)
 	if err != nil {
 		return CostRound{}, err
 	}
@@ -156,9 +157,9 @@ func (p producer) measure(ctx context.Context, o CostOptions) (CostRound, error)
 	return r, nil
 }
 
-// send produces n records, one at each pace, and returns their latencies. A latency starts when the
-// record was due, so that a stall counts for every record that it delays.
-func (p producer) send(ctx context.Context, n int, pace time.Duration) ([]time.Duration, error) {
+// SendPaced produces n records of 1 KiB, one at each pace, and returns their latencies. A latency starts when the record
+// was due, so that a stall counts for every record that it delays. The client must have the manual partitioner.
+func SendPaced(ctx context.Context, client *kgo.Client, topic string, n int, pace time.Duration) ([]time.Duration, error) {
 	latencies, errs, value := make([]time.Duration, n), make([]error, n), make([]byte, costValueSize)
 	var pending sync.WaitGroup
 	began := time.Now()
@@ -168,13 +169,13 @@ func (p producer) send(ctx context.Context, n int, pace time.Duration) ([]time.D
 			time.Sleep(wait) //nolint:forbidigo // It paces the records.
 		}
 		pending.Add(1)
-		p.client.Produce(ctx, &kgo.Record{Topic: p.topic, Partition: int32(i % costPartitions), Value: value}, func(_ *kgo.Record, err error) {
+		client.Produce(ctx, &kgo.Record{Topic: topic, Partition: int32(i % CostPartitions), Value: value}, func(_ *kgo.Record, err error) {
 			latencies[i], errs[i] = time.Since(due), err
 			pending.Done()
 		})
 	}
 	// Flush returns when ctx ends; the callbacks of sent records may not.
-	if err := cmp.Or(p.client.Flush(ctx), ctx.Err()); err != nil {
+	if err := cmp.Or(client.Flush(ctx), ctx.Err()); err != nil {
 		return nil, err
 	}
 	pending.Wait()
@@ -187,7 +188,7 @@ func CostTable(costs []Cost) report.Table {
 		Title: "The cost on the replication path",
 		Text: fmt.Sprintf("One producer with acks=all writes records of %d bytes to %d partitions with two replicas. "+
 			"It sends as fast as possible for the throughput, and 1,000 records a second for the latency. "+
-			"Each cell has the median of the rounds, and their range.", costValueSize, costPartitions),
+			"Each cell has the median of the rounds, and their range.", costValueSize, CostPartitions),
 		Head: []string{"Kafka", "replication", "MiB/s", "p50, ms", "p99, ms", "tiergate's CPU at full speed, ms per round"},
 	}
 	for _, c := range costs {
@@ -196,11 +197,8 @@ func CostTable(costs []Cost) report.Table {
 			for _, r := range c.Rounds {
 				values = append(values, of(r))
 			}
-			if len(values) == 0 {
-				return "-"
-			}
-			slices.Sort(values)
-			return fmt.Sprintf("%.1f (%.1f to %.1f)", values[len(values)/2], values[0], values[len(values)-1])
+			s := report.NewSpread(values)
+			return fmt.Sprintf("%.1f (%.1f to %.1f)", s.Median, s.Min, s.Max)
 		}
 		path := "directly"
 		if c.Proxied {

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"slices"
 	"strconv"
 	"time"
@@ -51,23 +52,13 @@ const (
 	EarliestPendingUpload Policy = "-6"
 )
 
-// Row is the rebuild of one case's replicas.
+// Row is the rebuild of one case's replicas. Everything but the durations follows from the leader's log.
 type Row struct {
 	Case, Kafka string
 	Policy      Policy
-	Outcome
-	// WaitsFor is what the replica had to wait for; "" if nothing.
-	WaitsFor string
 	// Follower is the version of the wiped broker, if it is one of Options.Followers.
 	Follower string
-	// BrokerStart is the part of CaughtUp until the broker and its tiered storage were ready.
-	BrokerStart time.Duration
-}
-
-// Outcome is what a catch-up did. Everything but the durations follows from the leader's log.
-type Outcome struct {
-	// Steps are the decisions, in order; in a Row, those that tiergate logged for partition 0.
-	// Repeated decisions are listed once.
+	// Steps are the decisions that tiergate logged for partition 0, in order. Repeated decisions are listed once.
 	Steps []string
 	// Start is the first offset that was copied, or would have been.
 	Start int64
@@ -76,14 +67,12 @@ type Outcome struct {
 	End      int64
 	// CopiedBytes are the record batches that were copied, of all partitions.
 	CopiedBytes int64
-	// LeaderChanges is the number of leader changes.
-	LeaderChanges int
-	// Waits is how often the replica fetched again because something was not ready. A Row has it
-	// only together with WaitsFor.
-	Waits int
-	// CaughtUp is the time until the replica was in sync, including waits. In a Row it starts with
-	// the broker's process.
+	// WaitsFor is what the replica had to wait for; "" if nothing.
+	WaitsFor string
+	// CaughtUp is the time from the start of the broker's process until the replica was in sync, including waits.
 	CaughtUp time.Duration
+	// BrokerStart is the part of CaughtUp until the broker and its tiered storage were ready.
+	BrokerStart time.Duration
 }
 
 // through is how the replica of every row reaches its leader.
@@ -201,7 +190,7 @@ func (l *lab) rebuild(ctx context.Context, r round) error {
 	var topics []*topic
 	for _, c := range r.cases {
 		l.topics++
-		topics = append(topics, newTopic(l.cluster, l.client, fmt.Sprintf("follower-%03d", l.topics), c))
+		topics = append(topics, newTopic(l.cluster.Cluster, l.client, fmt.Sprintf("follower-%03d", l.topics), c))
 	}
 	node := l.cluster.Node(wipedNode)
 	l.options.Logger.Info("filling topics", "kafka", l.version, "replica_bootstrap", string(r.mode()), "topics", len(topics))
@@ -217,18 +206,16 @@ func (l *lab) rebuild(ctx context.Context, r round) error {
 	if err := l.configure(ctx, r); err != nil {
 		return err
 	}
-	launched := time.Now()
-	if err := node.Start(ctx); err != nil {
+	if err := startFollower(ctx, r, topics...); err != nil {
 		return err
 	}
-	row := Row{Kafka: l.version, Follower: r.follower, Policy: r.policy, BrokerStart: time.Since(launched)}
-	if err := forAll(ctx, topics, func(ctx context.Context, t *topic) error {
-		t.row = row
-		return t.catchUp(ctx, r, launched)
-	}); err != nil {
+	log, err := os.ReadFile(l.cluster.Gate(leaderNode).LogPath())
+	if err != nil {
 		return err
 	}
 	for _, t := range topics {
+		t.row.Kafka = l.version
+		t.row.Steps = decisions(string(log), t.name)
 		l.options.Logger.Info("in sync", "kafka", l.version, "follower", node.Version(), "case", t.Name, "replica_bootstrap", string(r.mode()),
 			"start", t.row.Start, "bytes", t.row.CopiedBytes, "took", t.row.CaughtUp.Round(time.Millisecond).String())
 		l.rows = append(l.rows, t.row)

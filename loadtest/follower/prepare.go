@@ -9,13 +9,12 @@ import (
 	"io"
 	"os/exec"
 	"strings"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/internal/output"
+	"tiergate/loadtest/rig/cluster"
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/loadtest/rig/replication"
 )
 
 // The topic of ShowPrepare. The leader has deleted the first of its segments locally.
@@ -36,12 +35,12 @@ type PrepareOptions struct {
 // tiergate prepare. Then it leads, and must deliver what the other broker did. No privilege is needed.
 func ShowPrepare(ctx context.Context, o PrepareOptions) error {
 	fmt.Fprintf(o.Out, "Starting two brokers of Kafka %s with tiered storage, on 127.0.0.1.\n", o.Version)
-	cluster, err := launchPair(ctx, o.Version)
+	brokers, err := launchPair(ctx, o.Version)
 	if err != nil {
 		return err
 	}
-	defer cluster.Close()
-	client, err := cluster.Client(kgo.ProduceRequestTimeout(kafka.WaitTimeout))
+	defer brokers.Close()
+	client, err := brokers.Client(kgo.ProduceRequestTimeout(kafka.WaitTimeout))
 	if err != nil {
 		return err
 	}
@@ -49,7 +48,7 @@ func ShowPrepare(ctx context.Context, o PrepareOptions) error {
 
 	s := Headline().shape
 	s.partitions = 12
-	t := newTopic(cluster, client, shownTopic, Case{
+	t := newTopic(brokers, client, shownTopic, Case{
 		shape: s, configs: partLocal(((shownSegments-1)*s.segmentBatches + s.activeBatches) * headlineBatchBytes),
 	})
 	ofBatches := func(n int) string { return output.Bytes(int(s.partitions) * n * headlineBatchBytes) }
@@ -65,7 +64,7 @@ func ShowPrepare(ctx context.Context, o PrepareOptions) error {
 		return err
 	}
 	fmt.Fprintf(o.Out, "Broker %d loses its disk again, and is prepared before it starts.\n", wipedNode)
-	prepared, err := t.restartEmpty(ctx, func() error { return runPrepare(ctx, o, cluster) })
+	prepared, err := t.restartEmpty(ctx, func() error { return runPrepare(ctx, o, brokers) })
 	if err != nil {
 		return err
 	}
@@ -87,28 +86,16 @@ func shownRow(way string, r Row) string {
 }
 
 // launchPair starts two brokers that replicate directly. The first is the controller too.
-func launchPair(ctx context.Context, version string) (*replication.Cluster, error) {
-	properties := kafka.Undisturbed()
-	// The metadata of remote segments must survive a wiped broker.
-	properties["rlmm.config.remote.log.metadata.topic.replication.factor"] = "2"
-	properties["rlmm.config.remote.log.metadata.topic.min.isr"] = "1"
+func launchPair(ctx context.Context, version string) (*cluster.Cluster, error) {
+	properties := cluster.Properties(2)
 	properties["rlmm.config.remote.log.metadata.topic.num.partitions"] = "1"
 	// An upload mostly waits for its metadata.
 	properties["remote.log.manager.thread.pool.size"] = "12"
 	properties["remote.log.manager.copier.thread.pool.size"] = "12"
-	brokers, err := kafka.Launch(ctx, kafka.Options{
+	return cluster.Launch(ctx, kafka.Options{
 		Version: version, TieredStorage: kafka.TieredStorageOn, Properties: properties,
 		Nodes: []kafka.NodeOptions{{NodeID: leaderNode}, {NodeID: wipedNode, Role: kafka.RoleBroker}},
 	})
-	if err != nil {
-		return nil, err
-	}
-	cluster, err := replication.Without(brokers)
-	if err != nil {
-		brokers.Close()
-		return nil, err
-	}
-	return cluster, nil
 }
 
 // restartEmpty wipes the follower, calls beforeStart, starts it, and returns what it has copied.
@@ -119,22 +106,13 @@ func (t *topic) restartEmpty(ctx context.Context, beforeStart func() error) (Row
 	if err := beforeStart(); err != nil {
 		return Row{}, err
 	}
-	launched := time.Now()
-	if err := t.cluster.Node(wipedNode).Start(ctx); err != nil {
-		return Row{}, err
-	}
-	t.row = Row{BrokerStart: time.Since(launched)}
-	if err := t.cluster.AwaitISR(ctx, wipedNode, t.name); err != nil {
-		return Row{}, err
-	}
-	t.row.CaughtUp = time.Since(launched)
-	err := t.measure()
+	err := startFollower(ctx, round{}, t)
 	return t.row, err
 }
 
 // runPrepare shows the command and its output.
-func runPrepare(ctx context.Context, o PrepareOptions, cluster *replication.Cluster) error {
-	args := []string{"prepare", cluster.Node(wipedNode).PropertiesPath(), "-b", cluster.Node(leaderNode).Address()}
+func runPrepare(ctx context.Context, o PrepareOptions, brokers *cluster.Cluster) error {
+	args := []string{"prepare", brokers.Node(wipedNode).PropertiesPath(), "-b", brokers.Node(leaderNode).Address()}
 	fmt.Fprintf(o.Out, "\n$ tiergate %s\n", strings.Join(args, " "))
 	cmd := exec.CommandContext(ctx, o.Binary, args...)
 	cmd.Stdout, cmd.Stderr = o.Out, o.Out

@@ -12,8 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"tiergate/loadtest/rig/cluster"
 )
 
@@ -30,6 +28,19 @@ func whileDown(ctx context.Context, t *topic) (err error) {
 	}
 	t.keptEnd = t.end
 	return t.stale(ctx, t)
+}
+
+// startFollower starts the wiped broker, waits until it is in all ISRs, and gives each topic a new row.
+func startFollower(ctx context.Context, r round, topics ...*topic) error {
+	launched := time.Now()
+	if err := topics[0].cluster.Node(wipedNode).Start(ctx); err != nil {
+		return err
+	}
+	row := Row{Follower: r.follower, Policy: r.policy, BrokerStart: time.Since(launched)}
+	return forAll(ctx, topics, func(ctx context.Context, t *topic) error {
+		t.row = row
+		return t.catchUp(ctx, r, launched)
+	})
 }
 
 // catchUp waits until the started follower is in the ISR, and fills the topic's row.
@@ -51,7 +62,7 @@ func (t *topic) catchUp(ctx context.Context, r round, launched time.Time) error 
 	t.row.Case = t.Name
 	t.row.LogStart = t.start
 	t.row.End = t.end
-	return errors.Join(t.measure(), t.readDecisions())
+	return t.measure()
 }
 
 // changeLeader elects the spare node when the follower has copied a part of the log.
@@ -73,7 +84,6 @@ func (t *topic) changeLeader(ctx context.Context) error {
 	if inSync {
 		return errors.New("the follower was in sync before the leader changed")
 	}
-	t.row.LeaderChanges++
 	return elect(spareNode)(ctx, t)
 }
 
@@ -84,13 +94,12 @@ const failuresOfAWait = 3
 // has removed the cause.
 func (t *topic) endWait(ctx context.Context) error {
 	var inSync bool
-	var failures int
 	err := cluster.Poll(ctx, "a follower that is in sync or waits", func(ctx context.Context) error {
 		log, err := os.ReadFile(t.cluster.Node(wipedNode).LogPath())
 		if err != nil {
 			return err
 		}
-		failures = strings.Count(string(log), "Couldn't build the state from remote store for partition: "+t.name+"-0")
+		failures := strings.Count(string(log), "Couldn't build the state from remote store for partition: "+t.name+"-0")
 		if inSync, err = t.cluster.InISR(ctx, wipedNode, t.name); err != nil || inSync || failures >= failuresOfAWait {
 			return err
 		}
@@ -99,7 +108,7 @@ func (t *topic) endWait(ctx context.Context) error {
 	if err != nil || inSync {
 		return err
 	}
-	t.row.WaitsFor, t.row.Waits = t.waitsFor, failures
+	t.row.WaitsFor = t.waitsFor
 	return t.unblock(ctx, t)
 }
 
@@ -123,13 +132,6 @@ func (t *topic) measure() error {
 	return nil
 }
 
-// readDecisions copies tiergate's decisions about partition 0 from its log.
-func (t *topic) readDecisions() error {
-	log, err := os.ReadFile(t.cluster.Gate(leaderNode).LogPath())
-	t.row.Steps = decisions(string(log), t.name)
-	return err
-}
-
 // decisions returns the decisions about partition 0 of a topic in a log of tiergate.
 func decisions(log, topic string) []string {
 	var all []string
@@ -146,45 +148,15 @@ func decisions(log, topic string) []string {
 	return slices.Compact(all)
 }
 
-// verify makes the follower the leader, and compares what it delivers with the old leader.
+// verify makes the follower the leader. At both isolation levels, it must deliver the whole log, as the old leader did.
 func verify(ctx context.Context, t *topic) error {
-	before, err := t.read(ctx)
-	if err != nil {
-		return fmt.Errorf("old leader: %w", err)
-	}
-	if err := elect(wipedNode)(ctx, t); err != nil {
-		return err
-	}
-	after, err := t.read(ctx)
-	if err != nil {
-		return fmt.Errorf("rebuilt leader: %w", err)
-	}
-	for p := range before {
-		if !slices.Equal(before[p].Uncommitted, after[p].Uncommitted) || !slices.Equal(before[p].Committed, after[p].Committed) {
-			return fmt.Errorf("partition %d: the rebuilt leader delivers other records than the old one", p)
+	delivered, err := t.cluster.ElectAndCompare(ctx, wipedNode, t.name, t.shape.partitions, cluster.ReadUncommitted, cluster.ReadCommitted)
+	for level, partitions := range delivered {
+		for p, records := range partitions {
+			if want := int(t.end - t.start); len(records) != want {
+				return fmt.Errorf("partition %d: %d records with %s, want %d", p, len(records), level, want)
+			}
 		}
 	}
-	return nil
-}
-
-// readsAtOnce bounds the memory that the responses take in the broker.
-const readsAtOnce = 4
-
-// read returns what the leader delivers of every partition, which must be the whole log.
-func (t *topic) read(ctx context.Context) ([]cluster.Delivered, error) {
-	all := make([]cluster.Delivered, t.shape.partitions)
-	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(readsAtOnce)
-	for p := range t.shape.partitions {
-		group.Go(func() (err error) {
-			if all[p], err = t.cluster.ReadBoth(ctx, t.name, p); err != nil {
-				return err
-			}
-			if u, c, want := len(all[p].Uncommitted), len(all[p].Committed), int(t.end-t.start); u != want || c != want {
-				return fmt.Errorf("partition %d: %d records with read_uncommitted and %d with read_committed, want %d", p, u, c, want)
-			}
-			return nil
-		})
-	}
-	return all, group.Wait()
+	return err
 }

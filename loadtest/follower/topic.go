@@ -5,6 +5,7 @@ package follower
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -21,7 +22,6 @@ import (
 
 	"tiergate/loadtest/rig/cluster"
 	"tiergate/loadtest/rig/kafka"
-	"tiergate/loadtest/rig/replication"
 )
 
 // segmentMillis is segment.ms: a record that is younger than the first one of the active
@@ -34,7 +34,7 @@ type topic struct {
 	Case
 
 	name    string
-	cluster *replication.Cluster
+	cluster *cluster.Cluster
 	client  *kgo.Client
 	leader  int32
 	now     time.Time // timestamp of the next batch
@@ -46,8 +46,8 @@ type topic struct {
 	row     Row
 }
 
-func newTopic(cluster *replication.Cluster, client *kgo.Client, name string, c Case) *topic {
-	return &topic{Case: c, name: name, cluster: cluster, client: client, leader: leaderNode, now: time.Now().Add(-24 * time.Hour)}
+func newTopic(brokers *cluster.Cluster, client *kgo.Client, name string, c Case) *topic {
+	return &topic{Case: c, name: name, cluster: brokers, client: client, leader: leaderNode, now: time.Now().Add(-24 * time.Hour)}
 }
 
 func create(ctx context.Context, t *topic) error {
@@ -82,8 +82,15 @@ func (t *topic) append(ctx context.Context, batches int) error {
 	return nil
 }
 
+// nextBatch returns a batch of random values as a producer sends it. The leader fills in offset and epoch, which the CRC
+// does not cover.
 func (t *topic) nextBatch() []byte {
-	return newBatch(int(t.shape.batchRecords), t.shape.valueSize, t.now.UnixMilli())
+	records := make([]kmsg.Record, t.shape.batchRecords)
+	for i := range records {
+		records[i].Value = make([]byte, t.shape.valueSize)
+		_, _ = rand.Read(records[i].Value) // never fails
+	}
+	return cluster.Batch(cluster.BatchHeader(t.now), records...)
 }
 
 // produce sends batches, and returns those that failed: a leader may not know yet that it leads.
@@ -173,6 +180,9 @@ func uploaded(local int64) step {
 		})
 	}
 }
+
+// batchEpochAt is the position of the leader epoch in a record batch. Source: DefaultRecordBatch.
+const batchEpochAt = 12
 
 // extraBatch appends a batch to the files of the stopped follower, as an unclean leader election
 // leaves one. The log so far must have only epoch 0.

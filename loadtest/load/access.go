@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 
 	"tiergate/config"
+	"tiergate/loadtest/report"
 	"tiergate/loadtest/rig/kafka"
 	"tiergate/upstream/login"
 )
@@ -31,7 +32,7 @@ func (c *cluster) access() access {
 // access returns the settings for connections through the target. A tiergate that the run starts has plaintext
 // listeners, passes SASL through, and follows --connect-to itself.
 func (t *target) access() access {
-	if t.spec.Kind == TargetTiergate {
+	if t.spec.Kind == report.TargetTiergate {
 		return access{bootstrap: t.bootstrap, sasl: t.cluster.sasl}
 	}
 	a := t.cluster.access()

@@ -141,10 +141,8 @@ func (t *target) checkSessions(ctx context.Context) error {
 		}
 	}
 
-	limited, cancel := context.WithTimeout(ctx, countTimeout)
-	defer cancel()
 	counted := -1.0
-	err := kafka.Poll(limited, "the gateway's metrics", func(ctx context.Context) error {
+	err := kafka.PollFor(ctx, countTimeout, "the gateway's metrics", func(ctx context.Context) error {
 		now, err := t.read(ctx)
 		if err != nil {
 			return err

@@ -205,16 +205,9 @@ func (c *cluster) startReal(ctx context.Context, listeners []listenerFor, log *s
 	return nil
 }
 
-// simVersions are the versions of simulated brokers, by Kafka's major and minor.
-func simVersions() map[string]sim.Version {
-	return map[string]sim.Version{
-		"3.8": sim.Kafka38, "3.9": sim.Kafka39, "4.0": sim.Kafka40, "4.1": sim.Kafka41, "4.2": sim.Kafka42, "4.3": sim.Kafka43,
-	}
-}
-
 // simVersion returns the simulated version of the cluster's brokers.
 func (c *Cluster) simVersion() (sim.Version, error) {
-	v, ok := simVersions()[c.Version[:strings.LastIndexByte(c.Version, '.')]]
+	v, ok := sim.ParseVersion(c.Version[:strings.LastIndexByte(c.Version, '.')])
 	if !ok {
 		return v, fmt.Errorf("invalid version %s of a simulated cluster: want 3.8 to 4.3", c.Version)
 	}

@@ -22,7 +22,7 @@ func (s *Scenario) relayedSides(t Target) map[Side]bool {
 	for _, p := range s.Phases {
 		for i := range p.Faults {
 			if f := &p.Faults[i]; slices.Contains(fault.OfConnections(), f.Kind) && slices.Contains(p.Targets, t.Name) {
-				if t.Kind == TargetDirect {
+				if t.Kind == report.TargetDirect {
 					sides[SideClients] = true // direct has only one side
 				} else {
 					sides[f.Side] = true
@@ -112,7 +112,7 @@ func (u *turn) fault(spec *FaultAt) (f fault.Fault, why string) {
 	case fault.KindLatency, fault.KindBandwidth, fault.KindCutFIN, fault.KindCutRST, fault.KindHalfOpen, fault.KindBlackhole:
 	}
 	relays := u.target.relays[spec.Side]
-	if u.target.spec.Kind == TargetDirect {
+	if u.target.spec.Kind == report.TargetDirect {
 		relays = u.target.relays[SideClients]
 	}
 	if len(relays) == 0 {

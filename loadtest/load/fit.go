@@ -16,6 +16,7 @@ import (
 
 	"tiergate/codec"
 	"tiergate/internal/program"
+	"tiergate/loadtest/rig/kafka"
 )
 
 const (
@@ -61,7 +62,7 @@ func (r *runner) fitWorkload(ctx context.Context, c *cluster, w *Workload) error
 	}
 
 	if w.Kind == WorkloadPendingUpload && int64(w.Timestamp) <= codec.LatestTieredTimestamp {
-		version, err := listOffsetsVersion(ctx, c.admin)
+		_, version, err := kafka.Versions(ctx, c.admin, codec.KeyListOffsets)
 		if err == nil && version < codec.ListOffsetsTiered {
 			w.Targets = slices.DeleteFunc(slices.Clone(w.Targets), onCluster)
 			r.note(fmt.Sprintf("workload %s is left out: verifying it needs Kafka 3.9 or later", w.Name))

@@ -18,6 +18,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"tiergate/codec"
+	"tiergate/loadtest/report"
+	"tiergate/loadtest/rig/kafka"
 	"tiergate/upstream/login"
 )
 
@@ -43,7 +45,7 @@ func (s *Scenario) useGateway(o Options) error {
 	}
 	var names []string
 	for _, t := range s.Targets {
-		if t.Kind == TargetTiergate && (len(o.Targets) == 0 || slices.Contains(o.Targets, t.Name)) {
+		if t.Kind == report.TargetTiergate && (len(o.Targets) == 0 || slices.Contains(o.Targets, t.Name)) {
 			names = append(names, t.Name)
 		}
 	}
@@ -57,7 +59,7 @@ func (s *Scenario) useGateway(o Options) error {
 	if s.cluster(t.Cluster).Kind != ClusterExisting {
 		return errors.New("--through needs the brokers behind the gateway: add --cluster HOST:PORT")
 	}
-	*t = Target{Name: t.Name, Kind: TargetExternal, Cluster: t.Cluster, Baseline: t.Baseline, Bootstrap: o.Through.Bootstrap, gateway: o.Through}
+	*t = Target{Name: t.Name, Kind: report.TargetExternal, Cluster: t.Cluster, Baseline: t.Baseline, Bootstrap: o.Through.Bootstrap, gateway: o.Through}
 	return nil
 }
 
@@ -191,11 +193,11 @@ func (t *target) checkNode(ctx context.Context, client *kgo.Client, b kmsg.Metad
 // checkPendingUpload notices another listener of the brokers, or another proxy, by the lack of -6. That works only for
 // brokers to which every tiergate adds -6.
 func (r *runner) checkPendingUpload(ctx context.Context, t *target, client *kgo.Client) error {
-	own, err := listOffsetsVersion(ctx, t.cluster.admin)
+	_, own, err := kafka.Versions(ctx, t.cluster.admin, codec.KeyListOffsets)
 	if err != nil {
 		return err
 	}
-	offered, err := listOffsetsVersion(ctx, client)
+	_, offered, err := kafka.Versions(ctx, client, codec.KeyListOffsets)
 	switch {
 	case err != nil:
 		return err

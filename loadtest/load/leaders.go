@@ -6,8 +6,6 @@ package load
 import (
 	"context"
 	"fmt"
-	"net"
-	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -29,7 +27,7 @@ func (s *setting) leaders(ctx context.Context) (leaders map[string][]int32, id [
 	resp := response.(*kmsg.MetadataResponse)
 	addresses := make(map[int32]string)
 	for _, b := range resp.Brokers {
-		addresses[b.NodeID] = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
+		addresses[b.NodeID] = addressOf(b)
 	}
 	leaders = make(map[string][]int32)
 	for _, t := range resp.Topics {
@@ -53,15 +51,11 @@ func (s *setting) dialFor(ctx context.Context, address string, req kmsg.Request)
 	if err != nil {
 		return nil, err
 	}
-	response, err := conn.Request(ctx, kmsg.NewPtrApiVersionsRequest())
+	_, newest, err := kafka.Versions(ctx, conn, req.Key())
 	if err != nil {
 		conn.Close()
 		return nil, err
 	}
-	for _, k := range response.(*kmsg.ApiVersionsResponse).ApiKeys {
-		if k.ApiKey == req.Key() {
-			req.SetVersion(min(k.MaxVersion, req.MaxVersion()))
-		}
-	}
+	req.SetVersion(min(newest, req.MaxVersion()))
 	return conn, nil
 }

@@ -138,7 +138,6 @@ type reading struct {
 	latest  *seen // of the previous record: consecutive records are mostly of one stream
 	key     streamKey
 	corrupt int64
-	bytes   int64
 	notes   []string
 }
 
@@ -162,7 +161,6 @@ func (r *reading) arrived(partition int32, offset int64, value []byte) (stamp, e
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.bytes += int64(len(value))
 	if err != nil {
 		r.corrupt++
 		r.note("partition %d, offset %d: %v", partition, offset, err)

@@ -5,7 +5,6 @@ package load
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -15,9 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/codec"
 	"tiergate/loadtest/rig/kafka"
 )
 
@@ -108,18 +105,4 @@ func checkACLs(ctx context.Context, client *kgo.Client, topic string, needed ...
 		return fmt.Errorf("%w; if the user's ACLs are for another prefix, set --prefix", err)
 	}
 	return err
-}
-
-// listOffsetsVersion returns the highest version of ListOffsets that a broker offers to a client.
-func listOffsetsVersion(ctx context.Context, client *kgo.Client) (int16, error) {
-	resp, err := kmsg.NewPtrApiVersionsRequest().RequestWith(ctx, client)
-	if err != nil {
-		return 0, err
-	}
-	for _, k := range resp.ApiKeys {
-		if k.ApiKey == codec.KeyListOffsets {
-			return k.MaxVersion, nil
-		}
-	}
-	return 0, errors.New("the broker does not offer ListOffsets")
 }

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"tiergate/loadtest/report"
 )
 
 // patience is how long a step may take before the run says what it waits for.
@@ -29,7 +31,7 @@ func (r *runner) remark(format string, args ...any) {
 // remarkOnTLS says how the TLS of a started tiergate differs from that of a direct client.
 func (r *runner) remarkOnTLS(t Target) {
 	settings := r.Scenario.cluster(t.Cluster).login.TLS
-	if settings == nil || t.Kind != TargetTiergate {
+	if settings == nil || t.Kind != report.TargetTiergate {
 		return
 	}
 

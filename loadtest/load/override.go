@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"tiergate/config/loginconfig"
+	"tiergate/loadtest/report"
 	"tiergate/loadtest/rig/gate"
 )
 
@@ -199,7 +200,7 @@ func (s *Scenario) impossible(t Target) string {
 // lendsCertificate reports whether a target would use the client certificate of the login without the user's consent.
 func (s *Scenario) lendsCertificate(t Target) bool {
 	c := s.cluster(t.Cluster)
-	return t.Kind == TargetTiergate && c.sharing.Undecided(c.login)
+	return t.Kind == report.TargetTiergate && c.sharing.Undecided(c.login)
 }
 
 // setAccess applies the login and Options.ConnectTo to the existing clusters. It refuses options that need such a

@@ -23,7 +23,6 @@ type producer struct {
 	life   context.Context
 	spec   *Workload
 	id     uint32
-	topic  string
 	client *kgo.Client
 	opts   []kgo.Opt
 	gauge  *gauge
@@ -60,7 +59,7 @@ const burstBytes = 64 << 10
 // newProducer returns producer number id.
 func newProducer(life context.Context, spec *Workload, at access, topic string, id int, l *ledger, g *gauge) (*producer, error) {
 	p := &producer{
-		life: life, spec: spec, id: uint32(id), topic: topic, gauge: g, ledger: l,
+		life: life, spec: spec, id: uint32(id), gauge: g, ledger: l,
 		free: make(chan *slot, spec.InFlight), burst: max(1, burstBytes/int64(spec.RecordSize)),
 	}
 	for partition := range spec.Partitions {

@@ -255,7 +255,7 @@ func (r *runner) prepare(ctx context.Context) error {
 		if t.listener != nil {
 			listeners[spec.Cluster] = append(listeners[spec.Cluster], *t.listener)
 		}
-		if spec.Kind == TargetTiergate && spec.Binary == "" && binary == "" {
+		if spec.Kind == report.TargetTiergate && spec.Binary == "" && binary == "" {
 			if gate.Builds() {
 				r.Progress.Say("building tiergate")
 			}
@@ -295,7 +295,7 @@ func (r *runner) prepare(ctx context.Context) error {
 			return err
 		}
 		r.report.Targets = append(r.report.Targets, report.Target{
-			Name: t.spec.Name, Kind: report.TargetKind(t.spec.Kind), Text: t.text, Baseline: t.spec.Baseline,
+			Name: t.spec.Name, Kind: t.spec.Kind, Text: t.text, Baseline: t.spec.Baseline,
 		})
 	}
 	return nil

@@ -86,8 +86,8 @@ type Topic struct {
 
 // Target is a proxy, or a direct connection, between clients and brokers.
 type Target struct {
-	Name string     `yaml:"name"`
-	Kind TargetKind `yaml:"kind" oneof:"direct tiergate haproxy nginx copy relay external"`
+	Name string            `yaml:"name"`
+	Kind report.TargetKind `yaml:"kind" oneof:"direct tiergate haproxy nginx copy relay external"`
 	// Cluster is the name of a cluster. The default is the first cluster.
 	Cluster string `yaml:"cluster"`
 	// Baseline is the target to compare this one with.

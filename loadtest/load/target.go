@@ -4,7 +4,6 @@
 package load
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -24,6 +23,7 @@ import (
 
 	"tiergate/config/loginconfig"
 	"tiergate/internal/output"
+	"tiergate/loadtest/report"
 	"tiergate/loadtest/rig/fault"
 	"tiergate/loadtest/rig/gate"
 	"tiergate/loadtest/rig/kafka"
@@ -85,7 +85,7 @@ func newTarget(spec Target, c Cluster, index int, folder string, relayed map[Sid
 			t.relays[side] = []*fault.Relay{}
 		}
 	}
-	if c.Kind != ClusterReal || spec.Kind == TargetExternal || spec.Kind == TargetDirect && !relayed[SideClients] {
+	if c.Kind != ClusterReal || spec.Kind == report.TargetExternal || spec.Kind == report.TargetDirect && !relayed[SideClients] {
 		return t, nil
 	}
 	if err := t.reserve(c.Brokers, index); err != nil {
@@ -112,7 +112,7 @@ func (t *target) reserve(n, index int) error {
 		return err
 	}
 	switch {
-	case t.spec.Kind == TargetDirect:
+	case t.spec.Kind == report.TargetDirect:
 		t.listener.advertised, err = t.relay(SideClients, upstream)
 	case t.spec.atBrokersAddress():
 		for i := range n {
@@ -145,12 +145,12 @@ func (t *target) relay(side Side, addresses []string) ([]string, error) {
 
 // atBrokersAddress reports whether the target listens on the brokers' advertised addresses.
 func (t *Target) atBrokersAddress() bool {
-	return t.relays() || t.Kind == TargetTiergate && t.Mode == ModeDirect
+	return t.relays() || t.Kind == report.TargetTiergate && t.Mode == ModeDirect
 }
 
 // relays reports whether the target is a layer 4 proxy that the run starts.
 func (t *Target) relays() bool {
-	return t.Kind == TargetHAProxy || t.Kind == TargetNginx || t.Kind == TargetCopy || t.Kind == TargetRelay
+	return t.Kind == report.TargetHAProxy || t.Kind == report.TargetNginx || t.Kind == report.TargetCopy || t.Kind == report.TargetRelay
 }
 
 // open starts the target in front of the brokers of c.
@@ -173,21 +173,21 @@ func (t *target) open(ctx context.Context, c *cluster, binary string) error {
 		t.listens = []string{kafka.Loopback(ports[0])}
 	}
 	switch t.spec.Kind {
-	case TargetDirect:
+	case report.TargetDirect:
 		t.bootstrap, t.text = c.bootstrap, "no proxy"
 		if t.listener != nil {
 			t.bootstrap = t.listener.advertised
 		}
-	case TargetExternal:
+	case report.TargetExternal:
 		t.bootstrap, t.metrics = t.spec.Bootstrap, t.spec.Metrics
 		t.text = "at " + strings.Join(t.bootstrap, ", ")
-	case TargetTiergate:
+	case report.TargetTiergate:
 		err = t.openTiergate(ctx, binary)
-	case TargetHAProxy, TargetNginx, TargetCopy:
+	case report.TargetHAProxy, report.TargetNginx, report.TargetCopy:
 		t.bootstrap, t.launch = t.advertised(), t.startRelays
-		t.text = fmt.Sprintf(map[TargetKind]string{
-			TargetHAProxy: "TCP mode, with splice or buffers as suits each phase, %d threads", TargetNginx: "stream, buffers of 128 KiB, %d workers",
-			TargetCopy: "a pair of io.Copy in Go for each connection, %d threads",
+		t.text = fmt.Sprintf(map[report.TargetKind]string{
+			report.TargetHAProxy: "TCP mode, with splice or buffers as suits each phase, %d threads", report.TargetNginx: "stream, buffers of 128 KiB, %d workers",
+			report.TargetCopy: "a pair of io.Copy in Go for each connection, %d threads",
 		}[t.spec.Kind], t.threads())
 		if t.spec.Buffers {
 			t.text = fmt.Sprintf("TCP mode, with buffers of 256 KiB, %d threads", t.threads())
@@ -195,14 +195,14 @@ func (t *target) open(ctx context.Context, c *cluster, binary string) error {
 		if t.spec.Splice {
 			t.text = fmt.Sprintf("TCP mode, with splice in both directions and buffers of 64 KiB, %d threads", t.threads())
 		}
-	case TargetRelay:
+	case report.TargetRelay:
 		t.bootstrap, t.launch = t.advertised(), t.startRelays
 		t.text = "a bare relay in Go: epoll and splice, 1 thread"
 	}
 	if err == nil && c.server == nil { // With a cluster of frames, each phase starts the target itself.
 		err = t.start(ctx)
 	}
-	if err == nil && t.spec.Kind == TargetTiergate && c.spec.Kind == ClusterExisting {
+	if err == nil && t.spec.Kind == report.TargetTiergate && c.spec.Kind == ClusterExisting {
 		err = t.ping(ctx)
 	}
 	if err != nil {
@@ -347,13 +347,7 @@ func (t *target) running() error {
 }
 
 // lastWords returns the end of the processes' output.
-func (t *target) lastWords() string {
-	text, err := os.ReadFile(filepath.Join(t.folder, outputLog))
-	if err != nil {
-		return err.Error()
-	}
-	return string(bytes.TrimSpace(text[max(0, len(text)-2000):]))
-}
+func (t *target) lastWords() string { return gate.Tail(filepath.Join(t.folder, outputLog), 2000) }
 
 // threads is how many threads transfer bytes.
 func (t *target) threads() int {

@@ -8,13 +8,13 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"tiergate/loadtest/rig/gate"
+	"tiergate/loadtest/rig/kafka"
 	"tiergate/loadtest/rig/machine"
 )
 
@@ -196,13 +196,7 @@ func finishWithin(limit time.Duration, ended <-chan error, giveUp func()) error 
 // verify reads all records back. An error of one job does not stop the others.
 func (u *turn) verify() error {
 	defer u.waitingFor("the verification of this turn")()
-	errs := make([]error, len(u.jobs))
-	var wg sync.WaitGroup
-	for i, j := range u.jobs {
-		wg.Go(func() { errs[i] = j.finish(u.Now) })
-	}
-	wg.Wait()
-	return errors.Join(errs...)
+	return kafka.Together(u.jobs, func(j job) error { return j.finish(u.Now) })
 }
 
 // reportTurn adds the turn to the report.

@@ -116,7 +116,7 @@ func (v *validator) targetFaults(path string, t *Target) {
 	}
 	v.named(path+".cluster", t.Cluster, "cluster", v.isCluster)
 	v.named(path+".baseline", t.Baseline, "target", v.isTarget)
-	v.need(rule{path + ".bootstrap", t.Kind != TargetExternal || len(t.Bootstrap) > 0, "addresses of the external target"})
+	v.need(rule{path + ".bootstrap", t.Kind != report.TargetExternal || len(t.Bootstrap) > 0, "addresses of the external target"})
 	v.need(rule{path + ".instances", t.Instances <= 9, "from 0 to 9"})
 	if c := v.scenario.cluster(t.Cluster); c != nil && t.Instances > 0 {
 		v.need(rule{path + ".instances", t.Mode != ModeDirect && c.Kind != ClusterFrames, "0, or mode: rewrite and a cluster of brokers"})
@@ -194,7 +194,7 @@ func (v *validator) perfTestFaults(path string, p *Phase, w *Workload) {
 	v.need(rule{path + ".clients", w.Clients == 1, "1: the tool is one client"})
 	for _, name := range w.Targets {
 		if t := v.scenario.target(name); t != nil {
-			terminates := t.relays() || t.Kind == TargetTiergate && t.Instances == 0
+			terminates := t.relays() || t.Kind == report.TargetTiergate && t.Instances == 0
 			v.need(rule{path + ".tls", !w.TLS || terminates, "false, or only targets that are one proxy which the run starts"})
 		}
 	}

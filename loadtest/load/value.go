@@ -113,20 +113,6 @@ const (
 	ClusterFrames   ClusterKind = "frames"   // a server for workloads of frames, loadtest/rig/raw
 )
 
-// TargetKind is what is between clients and brokers.
-type TargetKind string
-
-// The kinds of targets; report.TargetKind has the same words.
-const (
-	TargetDirect   TargetKind = "direct"
-	TargetTiergate TargetKind = "tiergate"
-	TargetHAProxy  TargetKind = "haproxy"
-	TargetNginx    TargetKind = "nginx"
-	TargetCopy     TargetKind = "copy"
-	TargetRelay    TargetKind = "relay"
-	TargetExternal TargetKind = "external"
-)
-
 // Mode is whether tiergate rewrites addresses.
 type Mode string
 

@@ -17,9 +17,7 @@ import (
 
 // Poll is kafka.Poll with the usual time limit.
 func Poll(ctx context.Context, what string, cond func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, kafka.WaitTimeout)
-	defer cancel()
-	return kafka.Poll(ctx, what, cond)
+	return kafka.PollFor(ctx, kafka.WaitTimeout, what, cond)
 }
 
 // AwaitMetadata waits until a broker's metadata of all topics meets a condition.

@@ -12,7 +12,6 @@ import (
 	"log/slog"
 	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"time"
@@ -47,15 +46,7 @@ func NewCopies(ctx context.Context, version, dir string) (*Copies, error) {
 		return nil, err
 	}
 	c := &Copies{dir}
-	source := filepath.Join(dir, "FaultyStorage.java")
-	if err := os.WriteFile(source, faultyStorage, 0o600); err != nil {
-		return nil, err
-	}
-	out, err := exec.CommandContext(ctx, "javac", "-proc:none", "-cp", jars.ClassPath(), "-d", c.classes(), source).CombinedOutput()
-	if err != nil {
-		return nil, fmt.Errorf("javac, of a JDK 17 or later: %w\n%s", err, out)
-	}
-	return c, nil
+	return c, jars.Compile(ctx, "FaultyStorage", faultyStorage, dir, c.classes())
 }
 
 func (c *Copies) classes() string { return filepath.Join(c.dir, "classes") }

@@ -64,9 +64,4 @@ func (c *Cluster) CreateAssigned(ctx context.Context, topic string, partitions i
 }
 
 // Partitions returns the indexes of a topic with n partitions.
-func Partitions(n int32) (all []int32) {
-	for p := range n {
-		all = append(all, p)
-	}
-	return all
-}
+func Partitions(n int32) []int32 { return kafka.Partitions(n) }

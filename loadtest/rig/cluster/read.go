@@ -7,10 +7,12 @@ import (
 	"context"
 	"fmt"
 	"hash/crc32"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/errgroup"
 
 	"tiergate/codec"
 	"tiergate/loadtest/rig/kafka"
@@ -52,6 +54,51 @@ func (c *Cluster) Read(ctx context.Context, topic string, partition int32, level
 	// A new leader responds with errors until it has read the metadata of the remote segments.
 	err := Poll(ctx, fmt.Sprintf("the records of %s-%d", topic, partition), r.resume)
 	return r.records, err
+}
+
+// ElectAndCompare makes a node the leader of a topic, and returns what it delivers of each partition at each of the levels.
+// It is an error if the leaders before it delivered other records.
+func (c *Cluster) ElectAndCompare(ctx context.Context, node int32, topic string, partitions int32, levels ...Isolation) (map[Isolation][][]Record, error) {
+	before, err := c.readAll(ctx, topic, partitions, levels)
+	if err != nil {
+		return nil, fmt.Errorf("old leader: %w", err)
+	}
+	if err := c.Elect(ctx, node, topic); err != nil {
+		return nil, err
+	}
+	after, err := c.readAll(ctx, topic, partitions, levels)
+	if err != nil {
+		return nil, fmt.Errorf("new leader: %w", err)
+	}
+	for _, level := range levels {
+		for p, got := range after[level] {
+			if want := before[level][p]; !slices.Equal(got, want) {
+				return nil, fmt.Errorf("%s-%d: node %d delivers %d records with %s, which differ from the %d of the leader before it",
+					topic, p, node, len(got), level, len(want))
+			}
+		}
+	}
+	return after, nil
+}
+
+// readsAtOnce bounds the memory that the responses take in the broker.
+const readsAtOnce = 4
+
+func (c *Cluster) readAll(ctx context.Context, topic string, partitions int32, levels []Isolation) (map[Isolation][][]Record, error) {
+	all := map[Isolation][][]Record{}
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(readsAtOnce)
+	for _, level := range levels {
+		records := make([][]Record, partitions)
+		all[level] = records
+		for p := range partitions {
+			group.Go(func() (err error) {
+				records[p], err = c.Read(ctx, topic, p, level)
+				return err
+			})
+		}
+	}
+	return all, group.Wait()
 }
 
 // reader reads one partition.

@@ -6,7 +6,6 @@ package gate
 import (
 	"context"
 	"encoding/csv"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -76,34 +75,15 @@ func (b *Balancer) Start(ctx context.Context, folder string, log io.Writer) (*ka
 	if err := os.WriteFile(file, []byte(b.config()), 0o600); err != nil {
 		return nil, err
 	}
-	cmd := exec.Command(HAProxy, "-db", "-f", file)
-	cmd.Stdout, cmd.Stderr = log, log
-	p, err := kafka.StartProcess(cmd)
-	if err != nil {
-		return nil, fmt.Errorf("start HAProxy: %w", err)
-	}
-	ctx, cancel := context.WithTimeout(ctx, kafka.WaitTimeout)
-	defer cancel()
-	err = kafka.Poll(ctx, "HAProxy", func(ctx context.Context) error {
-		if !p.Running() {
-			cancel() // there is nothing to wait for
-			return errors.New("it has ended: see its log")
-		}
+	return start(ctx, "HAProxy", exec.Command(HAProxy, "-db", "-f", file), log, kafka.WaitTimeout, func(ctx context.Context, _ *kafka.Process) error {
 		_, err := b.stat(ctx, 0, "status")
 		return err
 	})
-	if err != nil {
-		p.Kill()
-		return nil, err
-	}
-	return p, nil
 }
 
 // AwaitUp waits until the balancer passes connections to a server.
 func (b *Balancer) AwaitUp(ctx context.Context, server int) error {
-	ctx, cancel := context.WithTimeout(ctx, kafka.WaitTimeout)
-	defer cancel()
-	return kafka.Poll(ctx, "HAProxy's check of "+name(server), func(ctx context.Context) error {
+	return kafka.PollFor(ctx, kafka.WaitTimeout, "HAProxy's check of "+name(server), func(ctx context.Context) error {
 		status, err := b.stat(ctx, server, "status")
 		if err == nil && status != "UP" { // "UP 1/2" is a server whose last check failed
 			err = fmt.Errorf("its status is %s", status)

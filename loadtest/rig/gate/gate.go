@@ -7,7 +7,6 @@ package gate
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"iter"
@@ -142,13 +141,7 @@ func (g *Gate) Launch() error {
 
 // AwaitReady waits until /readyz says 200, for a limited time.
 func (g *Gate) AwaitReady(ctx context.Context, limit time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	return kafka.Poll(ctx, "/readyz of tiergate", func(ctx context.Context) error {
-		if !g.process.Running() {
-			cancel() // there is nothing to wait for
-			return fmt.Errorf("tiergate ended: %w", errors.Join(g.process.Err(), errors.New("exit code 0")))
-		}
+	return g.process.AwaitReady(ctx, limit, "/readyz of tiergate", func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 		defer cancel()
 		_, err := g.Get(ctx, "/readyz")
@@ -224,12 +217,15 @@ func (g *Gate) Metric(ctx context.Context, name string, labels ...string) (float
 }
 
 // LogTail is the end of the log.
-func (g *Gate) LogTail() string {
-	log, err := os.ReadFile(g.LogPath())
+func (g *Gate) LogTail() string { return Tail(g.LogPath(), 16<<10) }
+
+// Tail returns the last n bytes of a log, or why it cannot be read.
+func Tail(path string, n int) string {
+	log, err := os.ReadFile(path)
 	if err != nil {
 		return err.Error()
 	}
-	return strings.TrimSpace(string(log[max(0, len(log)-16*1024):]))
+	return strings.TrimSpace(string(log[max(0, len(log)-n):]))
 }
 
 // Stop ends the process with SIGTERM, as a supervisor does. An exit code other than 0 is an error.

@@ -85,16 +85,19 @@ func (r Relay) Start(ctx context.Context) (*kafka.Process, error) {
 	if err != nil {
 		return nil, err
 	}
-	cmd.Stdout, cmd.Stderr = r.Stderr, r.Stderr
+	return start(ctx, r.Program, cmd, r.Stderr, time.Minute, r.ready)
+}
+
+// start starts a proxy that writes its messages to log, and kills it unless it is ready within the limit.
+func start(ctx context.Context, name string, cmd *exec.Cmd, log io.Writer, limit time.Duration, ready func(context.Context, *kafka.Process) error) (*kafka.Process, error) {
+	cmd.Stdout, cmd.Stderr = log, log
 	process, err := kafka.StartProcess(cmd)
 	if err != nil {
-		return nil, fmt.Errorf("start %s: %w", r.Program, err)
+		return nil, fmt.Errorf("start %s: %w", name, err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
-	if err = kafka.Poll(ctx, r.Program, func(ctx context.Context) error { return r.ready(ctx, process, cancel) }); err != nil {
+	if err := process.AwaitReady(ctx, limit, name, func(ctx context.Context) error { return ready(ctx, process) }); err != nil {
 		process.Kill()
-		return nil, err
+		return nil, fmt.Errorf("%w; see its messages", err)
 	}
 	return process, nil
 }
@@ -119,12 +122,8 @@ func (r Relay) command() (*exec.Cmd, error) {
 }
 
 // ready returns nil if the relay accepts connections and has all its workers. The sockets of nginx listen before its
-// workers have started. If the process has ended, ready calls stop to end the wait.
-func (r Relay) ready(ctx context.Context, process *kafka.Process, stop func()) error {
-	if !process.Running() {
-		stop()
-		return fmt.Errorf("it ended at once: %w", errors.Join(process.Err(), errors.New("see its messages")))
-	}
+// workers have started.
+func (r Relay) ready(ctx context.Context, process *kafka.Process) error {
 	var dialer net.Dialer
 	conn, err := dialer.DialContext(ctx, "tcp", r.Listen)
 	if err != nil {

@@ -141,10 +141,7 @@ const WaitTimeout = 5 * time.Minute
 // Launch fetches the jars if necessary, starts all nodes, and waits until each of them responds
 // and every partition has a leader. The caller must Close the cluster.
 func Launch(ctx context.Context, options Options) (*Cluster, error) {
-	log := options.Logger
-	if log == nil {
-		log = slog.New(slog.DiscardHandler)
-	}
+	log := cmp.Or(options.Logger, slog.New(slog.DiscardHandler))
 	if err := Check(ctx, options.Version); err != nil {
 		return nil, err
 	}
@@ -281,9 +278,7 @@ func (c *Cluster) Restart(ctx context.Context) error {
 // registered with the features of its version, which takes a while after its start
 // (FeatureControlManager.reasonNotSupported).
 func (c *Cluster) SetFeature(ctx context.Context, name string, level int16) error {
-	ctx, cancel := context.WithTimeout(ctx, WaitTimeout)
-	defer cancel()
-	return Poll(ctx, fmt.Sprintf("%s to be %d", name, level), func(ctx context.Context) error {
+	return PollFor(ctx, WaitTimeout, fmt.Sprintf("%s to be %d", name, level), func(ctx context.Context) error {
 		updated, err := c.admin.UpdateFeatures(ctx, false, kadm.FeatureUpdate{Feature: name, MaxVersionLevel: level, UpgradeType: 1})
 		return cmp.Or(err, updated.Error())
 	})

@@ -107,7 +107,7 @@ func (c *Conn) SendBytes(ctx context.Context, b []byte) error {
 // other side closed the connection between two frames.
 func (c *Conn) Receive(ctx context.Context) ([]byte, error) {
 	defer c.interruptReads(ctx)()
-	frame, err := readFrame(c.reader)
+	frame, err := ReadResponse(c.reader, maxFrame)
 	if err != nil && ctx.Err() != nil {
 		return nil, fmt.Errorf("no response: %w", ctx.Err())
 	}
@@ -148,17 +148,21 @@ func (c *Conn) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, er
 	return DecodeResponse(req.Key(), req.GetVersion(), frame)
 }
 
-// readFrame reads one whole frame. Every length is checked before it is allocated.
-func readFrame(r io.Reader) ([]byte, error) {
+// ReadResponse is ReadFrame for a response whose size field is at most limit.
+func ReadResponse(r io.Reader, limit int32) ([]byte, error) {
+	return ReadFrame(r, codec.Limits{Min: codec.ResponseFixedLen - codec.SizeLen, Max: limit})
+}
+
+// ReadFrame reads one whole frame, size field included. It checks the size before it allocates the frame.
+func ReadFrame(r io.Reader, limits codec.Limits) ([]byte, error) {
 	size := make([]byte, codec.SizeLen)
 	if _, err := io.ReadFull(r, size); err != nil {
 		return nil, err
 	}
-	n := codec.Size(size)
-	if n < codec.ResponseFixedLen-codec.SizeLen || n > maxFrame {
-		return nil, fmt.Errorf("frame of %d bytes", n)
+	if err := limits.Check(size); err != nil {
+		return nil, err
 	}
-	frame := make([]byte, codec.SizeLen+int(n))
+	frame := make([]byte, codec.SizeLen+int(codec.Size(size)))
 	copy(frame, size)
 	if _, err := io.ReadFull(r, frame[codec.SizeLen:]); err != nil {
 		if errors.Is(err, io.EOF) {

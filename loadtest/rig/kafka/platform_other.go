@@ -1,20 +1,14 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-//go:build !unix
+//go:build !linux
 
 package kafka
 
-import (
-	"context"
-	"errors"
-	"syscall"
-)
+import "syscall"
 
-var errNotUnix = errors.New("real Kafka brokers are run for tests on Unix systems only")
-
-func lockFile(context.Context, string) (func(), error) { return nil, errNotUnix }
-
-func signalGroup(int, syscall.Signal) error { return errNotUnix }
-
-func processAttributes() *syscall.SysProcAttr { return nil }
+// processAttributes put a child into a process group of its own. There is no parent
+// death signal here: a killed test binary leaves its brokers behind.
+func processAttributes() *syscall.SysProcAttr {
+	return &syscall.SysProcAttr{Setpgid: true}
+}

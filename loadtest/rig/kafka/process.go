@@ -5,6 +5,7 @@ package kafka
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -74,6 +75,19 @@ func (p *Process) Err() error {
 	return p.err
 }
 
+// AwaitReady is PollFor for a condition that the process must bring about. It gives up as soon as the process has ended.
+func (p *Process) AwaitReady(ctx context.Context, limit time.Duration, what string, ready func(context.Context) error) error {
+	ctx, giveUp := context.WithCancel(ctx)
+	defer giveUp()
+	return PollFor(ctx, limit, what, func(ctx context.Context) error {
+		if p.Running() {
+			return ready(ctx)
+		}
+		giveUp()
+		return fmt.Errorf("the process has ended: %w", cmp.Or(p.err, errors.New("exit code 0")))
+	})
+}
+
 // Terminate sends SIGTERM and waits for the end. When ctx ends first, or after
 // WaitTimeout, the whole process group is killed and an error returned.
 func (p *Process) Terminate(ctx context.Context) error {
@@ -95,10 +109,11 @@ func (p *Process) Kill() {
 	<-p.done
 }
 
-// signal does nothing if the process has ended, because its group id may have been reused.
+// signal signals the process and all its children. It does nothing if the process has ended, because its group id may
+// have been reused.
 func (p *Process) signal(sig syscall.Signal) {
 	if p.Running() {
-		_ = signalGroup(p.pid, sig) // it may have ended in between
+		_ = syscall.Kill(-p.pid, sig) // it may have ended in between
 	}
 }
 
@@ -175,4 +190,11 @@ func Poll(ctx context.Context, what string, cond func(context.Context) error) er
 			return fmt.Errorf("gave up waiting for %s (%w); last error: %w", what, ctxErr, last)
 		}
 	}
+}
+
+// PollFor is Poll with a time limit.
+func PollFor(ctx context.Context, limit time.Duration, what string, cond func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	return Poll(ctx, what, cond)
 }

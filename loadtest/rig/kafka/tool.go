@@ -11,6 +11,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 )
 
@@ -57,6 +58,19 @@ func (j Jars) Command(tool Tool, dir string) *exec.Cmd {
 	cmd.Dir, cmd.Stdin = dir, tool.Stdin
 	cmd.Env = append(os.Environ(), tool.Env...)
 	return cmd
+}
+
+// Compile writes the source of a Java class into dir, and compiles it with these jars into the directory classes.
+func (j Jars) Compile(ctx context.Context, class string, source []byte, dir, classes string) error {
+	file := filepath.Join(dir, class+".java")
+	if err := os.WriteFile(file, source, 0o644); err != nil {
+		return err
+	}
+	cmd := exec.CommandContext(ctx, "javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", j.ClassPath(), "-d", classes, file)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("compile %s with javac, of a JDK 17 or later: %w\n%s", class, err, out)
+	}
+	return nil
 }
 
 // Run runs a tool with the jars of this version and waits for its end. The error is nil

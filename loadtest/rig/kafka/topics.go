@@ -67,16 +67,14 @@ func RequestTopics(ctx context.Context, client *kgo.Client, names []string, part
 
 // AwaitLeaders waits until the leader of every partition of the topics responds.
 func AwaitLeaders(ctx context.Context, client *kgo.Client, names []string, partitions int32) error {
-	ctx, cancel := context.WithTimeout(ctx, WaitTimeout)
-	defer cancel()
-	return Poll(ctx, fmt.Sprintf("leaders of %d topics", len(names)), func(ctx context.Context) error {
-		_, err := ListOffsets(ctx, client, names, firstPartitions(int(partitions)), codec.LatestTimestamp)
+	return PollFor(ctx, WaitTimeout, fmt.Sprintf("leaders of %d topics", len(names)), func(ctx context.Context) error {
+		_, err := ListOffsets(ctx, client, names, Partitions(partitions), codec.LatestTimestamp)
 		return err
 	})
 }
 
-// firstPartitions returns 0, 1, 2 and so on.
-func firstPartitions(n int) []int32 {
+// Partitions returns the indexes of a topic with n partitions.
+func Partitions(n int32) []int32 {
 	ids := make([]int32, n)
 	for p := range ids {
 		ids[p] = int32(p)
@@ -150,6 +148,20 @@ func TopicMetadata(ctx context.Context, broker kmsg.Requestor, name string) (kms
 	return resp.Topics[0], nil
 }
 
+// Versions requests the versions of an API that a broker offers.
+func Versions(ctx context.Context, broker kmsg.Requestor, key int16) (oldest, newest int16, err error) {
+	resp, err := kmsg.NewPtrApiVersionsRequest().RequestWith(ctx, broker)
+	if err != nil {
+		return 0, 0, err
+	}
+	for _, k := range resp.ApiKeys {
+		if k.ApiKey == key {
+			return k.MinVersion, k.MaxVersion, nil
+		}
+	}
+	return 0, 0, fmt.Errorf("the broker does not offer %s", kmsg.NameForKey(key))
+}
+
 // LeaderEpoch returns the current leader epoch of partition 0 of a topic, and the leader.
 func (c *Cluster) LeaderEpoch(ctx context.Context, topic string) (epoch, leader int32, err error) {
 	t, err := TopicMetadata(ctx, c.client, topic)
@@ -206,7 +218,7 @@ func (k Lookups) String() string {
 func LookUp(ctx context.Context, client *kgo.Client, topic string, partitions int) ([]Lookups, error) {
 	all := make([]Lookups, partitions)
 	for _, timestamp := range []int64{codec.EarliestLocalTimestamp, codec.EarliestTimestamp, codec.LatestTieredTimestamp, codec.LatestTimestamp} {
-		found, err := ListOffsets(ctx, client, []string{topic}, firstPartitions(partitions), timestamp)
+		found, err := ListOffsets(ctx, client, []string{topic}, Partitions(int32(partitions)), timestamp)
 		if err != nil {
 			return nil, err
 		}

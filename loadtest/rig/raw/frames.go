@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/loadtest/rig/kafka"
 )
 
 // clientID is that of all requests.
@@ -36,16 +37,8 @@ func NewExchange(key int16, frame int) Exchange {
 // by API key. ListOffsets 9 passes tiergate unchanged on a connection without ApiVersions, which
 // the generator's have not.
 var fixedRequests = sync.OnceValue(func() map[int16][]byte {
-	offsets := kmsg.NewPtrListOffsetsRequest()
+	offsets := kafka.ListOffsetsRequest([]string{"topic"}, kafka.Partitions(10), codec.LatestTimestamp)
 	offsets.Version = 9
-	topic := kmsg.NewListOffsetsRequestTopic()
-	topic.Topic = "topic"
-	for i := range int32(10) {
-		p := kmsg.NewListOffsetsRequestTopicPartition()
-		p.Partition, p.Timestamp = i, codec.LatestTimestamp
-		topic.Partitions = append(topic.Partitions, p)
-	}
-	offsets.Topics = append(offsets.Topics, topic)
 	metadata := kmsg.NewPtrMetadataRequest()
 	metadata.Version = 12
 	frames := map[int16][]byte{}

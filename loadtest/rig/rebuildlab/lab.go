@@ -30,14 +30,12 @@ import (
 	"tiergate/loadtest/rig/replication"
 )
 
-// Options describe a cluster. Version and Binary are required.
+// Options describe a cluster of the nodes 1 to 3, of which node 1 is also the controller. Version and Binary are required.
 type Options struct {
 	// Version of Kafka, and the path of tiergate.
 	Version, Binary string
-	// Brokers is their number, with node ids from 1. Node 1 is also the controller. Default: 3.
-	Brokers  int
-	Security Security
-	IPv6     bool
+	Security        Security
+	IPv6            bool
 	// FaultyStorage gives the last broker the plug-in of Lab.Storage.
 	FaultyStorage bool
 	// Properties of every broker.
@@ -108,7 +106,7 @@ func (l *Lab) launch(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	for i := range cmp.Or(o.Brokers, 3) {
+	for i := range 3 {
 		id := int32(i + 1)
 		if l.hosts[id], err = l.network.AddHost(); err != nil {
 			return err

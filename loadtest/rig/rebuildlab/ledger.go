@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"golang.org/x/sync/errgroup"
 
 	"tiergate/internal/program"
 	"tiergate/loadtest/rig/cluster"
@@ -23,8 +22,6 @@ const (
 	// A running producer writes records of liveBytes, one every liveEvery.
 	liveBytes = 1 << 10
 	liveEvery = 10 * time.Millisecond
-	// readsAtOnce bounds the memory that the responses take in the broker.
-	readsAtOnce = 4
 )
 
 // ledger has every record that the brokers have acknowledged.
@@ -111,21 +108,11 @@ func (l *Lab) Produce(ctx context.Context, topics ...Topic) (stop func() error) 
 // every acknowledged record. Producers must be stopped.
 func (l *Lab) Verify(ctx context.Context, node int32, topics ...Topic) error {
 	for _, t := range topics {
-		before, err := l.readAll(ctx, t)
+		delivered, err := l.ElectAndCompare(ctx, node, t.Name, int32(t.Partitions), cluster.ReadCommitted)
 		if err != nil {
 			return err
 		}
-		if err := l.Elect(ctx, node, t.Name); err != nil {
-			return err
-		}
-		after, err := l.readAll(ctx, t)
-		if err != nil {
-			return err
-		}
-		for p, got := range after {
-			if !slices.Equal(got, before[p]) {
-				return fmt.Errorf("%s-%d: node %d delivers %d records, which differ from the %d of the leader before it", t.Name, p, node, len(got), len(before[p]))
-			}
+		for p, got := range delivered[cluster.ReadCommitted] {
 			for _, e := range l.ledger.of(t.Name, p) {
 				i, found := slices.BinarySearchFunc(got, e.offset, func(r cluster.Record, offset int64) int { return cmp.Compare(r.Offset, offset) })
 				if !found || got[i].CRC != e.crc {
@@ -135,19 +122,6 @@ func (l *Lab) Verify(ctx context.Context, node int32, topics ...Topic) error {
 		}
 	}
 	return nil
-}
-
-func (l *Lab) readAll(ctx context.Context, t Topic) ([][]cluster.Record, error) {
-	all := make([][]cluster.Record, t.Partitions)
-	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(readsAtOnce)
-	for p := range all {
-		group.Go(func() (err error) {
-			all[p], err = l.Read(ctx, t.Name, int32(p), cluster.ReadCommitted)
-			return err
-		})
-	}
-	return all, group.Wait()
 }
 
 // Write writes some records to each partition of a topic, and waits for their acknowledgements.

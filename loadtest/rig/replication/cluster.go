@@ -52,8 +52,6 @@ type Options struct {
 	// Brokers is the number of brokers, with node ids from 1. Node 1 is also the only controller:
 	// do not wipe its disk. Default: 2.
 	Brokers int
-	// Versions of single nodes, by node id.
-	Versions map[int32]string
 	// Bypassed are the nodes that advertise their own port at first; see Cluster.Bypass.
 	Bypassed []int32
 	// Properties of every broker.
@@ -131,7 +129,7 @@ func (c *Cluster) launch(ctx context.Context) error {
 			listener.Advertised = kafka.Loopback(p.front)
 		}
 		options.Nodes = append(options.Nodes, kafka.NodeOptions{
-			NodeID: id, Role: kafka.RoleBroker, Version: o.Versions[id], Listeners: []kafka.Listener{listener}, Properties: map[string]string{},
+			NodeID: id, Role: kafka.RoleBroker, Listeners: []kafka.Listener{listener}, Properties: map[string]string{},
 		})
 	}
 	options.Nodes[0].Role = kafka.RoleCombined

@@ -16,24 +16,20 @@ import (
 
 // StartCopy closes the active segment of a partition, and writes into __remote_log_metadata that the leader has started to
 // copy it some time ago. The copy never ends. The first call creates that topic, with one partition.
-func (c *Cluster) StartCopy(topic string, partition int32, ago time.Duration) error {
-	if err := c.Roll(topic, partition); err != nil {
+func (c *Cluster) StartCopy(name string, index int32, ago time.Duration) error {
+	if err := c.Roll(name, index); err != nil {
 		return err
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	_, p, err := c.partition(topic, partition)
-	if err != nil {
-		return err
-	}
-	first := max(p.log.HighestRemote()+1, p.log.LogStart())
-	segment := tierlog.RemoteSegment{
-		Topic: topic, TopicID: c.kfake.TopicInfo(topic).TopicID, Partition: partition, Start: first, End: p.log.LogEnd() - 1,
-		Epochs: []tierlog.EpochStart{{Epoch: p.log.LeaderEpoch(), Offset: first}},
-		Author: &tierlog.Author{Broker: c.kfake.LeaderFor(topic, partition), Time: time.Now().Add(-ago).UnixMilli()},
-	}
-	_, _ = rand.Read(segment.ID[:]) // It never fails.
-	return c.writeMetadata(segment.Record())
+	return c.withPartition(name, index, func(_ *topic, p *partition) error {
+		first := max(p.log.HighestRemote()+1, p.log.LogStart())
+		segment := tierlog.RemoteSegment{
+			Topic: name, TopicID: c.kfake.TopicInfo(name).TopicID, Partition: index, Start: first, End: p.log.LogEnd() - 1,
+			Epochs: []tierlog.EpochStart{{Epoch: p.log.LeaderEpoch(), Offset: first}},
+			Author: &tierlog.Author{Broker: c.kfake.LeaderFor(name, index), Time: time.Now().Add(-ago).UnixMilli()},
+		}
+		_, _ = rand.Read(segment.ID[:]) // It never fails.
+		return c.writeMetadata(segment.Record())
+	})
 }
 
 // RecordUploads writes into __remote_log_metadata one finished segment for each partition that has new uploads, as the

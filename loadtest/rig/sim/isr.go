@@ -10,16 +10,12 @@ import (
 )
 
 // SetOutOfSync leaves these nodes out of a partition's ISR in Metadata responses, and no others.
-func (c *Cluster) SetOutOfSync(topic string, partition int32, nodeIDs ...int32) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	_, p, err := c.partition(topic, partition)
-	if err != nil {
-		return err
-	}
-	p.outOfSync = slices.Clone(nodeIDs)
-	c.editsISR.Store(true)
-	return nil
+func (c *Cluster) SetOutOfSync(name string, index int32, nodeIDs ...int32) error {
+	return c.withPartition(name, index, func(_ *topic, p *partition) error {
+		p.outOfSync = slices.Clone(nodeIDs)
+		c.editsISR.Store(true)
+		return nil
+	})
 }
 
 func (c *Cluster) fillMetadata(response *kmsg.MetadataResponse) {

@@ -57,8 +57,8 @@ func (c *Cluster) fill(nodeID int32, request kmsg.Request, response kmsg.Respons
 func (c *Cluster) fillApiVersions(nodeID int32, response *kmsg.ApiVersionsResponse) {
 	for i := range response.ApiKeys {
 		if row := &response.ApiKeys[i]; row.ApiKey == kmsg.ListOffsets.Int16() {
-			row.MinVersion = c.versionOf(nodeID).minListOffsets()
-			row.MaxVersion = c.versionOf(nodeID).maxListOffsets()
+			row.MinVersion = c.releaseOf(nodeID).minListOffsets
+			row.MaxVersion = c.releaseOf(nodeID).maxListOffsets
 		}
 	}
 }
@@ -132,24 +132,16 @@ func (c *Cluster) listOffset(nodeID int32, request *kmsg.ListOffsetsRequest, nam
 	if err != nil {
 		return // a topic that a client created: kfake's response
 	}
-	if own := p.replicas[nodeID]; own != nil && request.ReplicaID == tierlog.DebuggingReplicaID {
-		a := own.ListOffset(wanted.Timestamp, request.IsolationLevel, request.ReplicaID, -1) // kfake has checked the epoch
-		out.ErrorCode = a.ErrorCode
-		out.Timestamp = a.Timestamp
-		out.Offset = a.Offset
-		out.LeaderEpoch = a.Epoch
-		return
-	}
 	var a tierlog.Response
-	switch wanted.Timestamp {
-	case codec.EarliestPendingUploadTimestamp: // kfake refused it below version 11
+	ofModel := []int64{codec.LatestTimestamp, codec.EarliestTimestamp, codec.EarliestLocalTimestamp, codec.LatestTieredTimestamp}
+	switch own := p.replicas[nodeID]; {
+	case own != nil && request.ReplicaID == tierlog.DebuggingReplicaID:
+		a = own.ListOffset(wanted.Timestamp, request.IsolationLevel, request.ReplicaID, -1) // kfake has checked the epoch
+	case wanted.Timestamp == codec.EarliestPendingUploadTimestamp: // kfake refused it below version 11
 		a = p.log.NativeEarliestPendingUpload(request.IsolationLevel, request.ReplicaID, wanted.CurrentLeaderEpoch)
-	case codec.LatestTimestamp, codec.EarliestTimestamp, codec.EarliestLocalTimestamp, codec.LatestTieredTimestamp:
-		a = p.log.ListOffset(wanted.Timestamp, request.IsolationLevel, request.ReplicaID, wanted.CurrentLeaderEpoch)
+	case t.records == ProducedRecords && !slices.Contains(ofModel, wanted.Timestamp):
+		return // kfake has looked at the records
 	default:
-		if t.records == ProducedRecords {
-			return // kfake has looked at the records
-		}
 		a = p.log.ListOffset(wanted.Timestamp, request.IsolationLevel, request.ReplicaID, wanted.CurrentLeaderEpoch)
 	}
 	out.ErrorCode = a.ErrorCode

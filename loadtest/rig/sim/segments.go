@@ -15,16 +15,12 @@ import (
 )
 
 // Roll closes the active segment of a partition. Until then, all that is not uploaded is in that segment.
-func (c *Cluster) Roll(topic string, partition int32) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	t, p, err := c.partition(topic, partition)
-	if err != nil {
-		return err
-	}
-	c.catchUp(t)
-	p.activeFrom = p.log.LogEnd()
-	return nil
+func (c *Cluster) Roll(name string, index int32) error {
+	return c.withPartition(name, index, func(t *topic, p *partition) error {
+		c.catchUp(t)
+		p.activeFrom = p.log.LogEnd()
+		return nil
+	})
 }
 
 // ServeEmptyFetches makes a Fetch of NoRecords topics succeed without records, where kfake would call each offset out of

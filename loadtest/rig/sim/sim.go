@@ -138,10 +138,10 @@ func New(options Options) (*Cluster, error) {
 	return c, nil
 }
 
-func (c *Cluster) start() error {
-	newest, err := c.newest().versions()
-	if err != nil {
-		return err
+func (c *Cluster) start() (err error) {
+	newest := c.newest()
+	if newest.apis == nil {
+		return fmt.Errorf("sim: unknown version %d", c.options.Version)
 	}
 	wanted := c.options.Ports
 	if len(wanted) == 0 {
@@ -153,7 +153,7 @@ func (c *Cluster) start() error {
 	opts = append(opts,
 		kfake.NumBrokers(c.options.Brokers),
 		kfake.Ports(wanted...),
-		kfake.MaxVersions(newest),
+		kfake.MaxVersions(newest.apis()),
 		kfake.ListenFn(c.listenFn()),
 	)
 	if c.kfake, err = kfake.NewCluster(opts...); err != nil {
@@ -194,22 +194,22 @@ func (c *Cluster) newClient() (*kgo.Client, error) {
 	}, c.options.Client...)...)
 }
 
-// newest is the highest version of any broker.
-func (c *Cluster) newest() Version {
-	newest := c.options.Version
+// newest is the latest release of any broker.
+func (c *Cluster) newest() release {
+	newest := releases[c.options.Version]
 	for _, v := range c.options.NodeVersions {
-		if v.maxListOffsets() > newest.maxListOffsets() {
-			newest = v
+		if releases[v].maxListOffsets > newest.maxListOffsets {
+			newest = releases[v]
 		}
 	}
 	return newest
 }
 
-func (c *Cluster) versionOf(nodeID int32) Version {
+func (c *Cluster) releaseOf(nodeID int32) release {
 	if v, ok := c.options.NodeVersions[nodeID]; ok {
-		return v
+		return releases[v]
 	}
-	return c.options.Version
+	return releases[c.options.Version]
 }
 
 // Addresses returns host:port of the brokers; the index is the node id.

@@ -89,61 +89,58 @@ func (c *Cluster) addTopic(t Topic) error {
 // leader epoch. It returns when kfake has followed: records exist for what was
 // appended, and its leader epoch is the model's. No response is sent meanwhile, so
 // clients see all of the change or nothing. change must not call the Cluster.
-func (c *Cluster) Update(topic string, partition int32, change func(*tierlog.Log)) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	t, p, err := c.partition(topic, partition)
-	if err != nil {
-		return err
-	}
-	c.catchUp(t)
-	change(p.log)
-	return c.follow(t, partition)
+func (c *Cluster) Update(name string, index int32, change func(*tierlog.Log)) error {
+	return c.withPartition(name, index, func(t *topic, p *partition) error {
+		c.catchUp(t)
+		change(p.log)
+		return c.follow(t, index)
+	})
 }
 
 // Model returns a copy of a partition's model as it is now, with everything that
 // clients have produced or deleted.
-func (c *Cluster) Model(topic string, partition int32) (*tierlog.Log, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	t, p, err := c.partition(topic, partition)
-	if err != nil {
-		return nil, err
-	}
-	c.catchUp(t)
-	return p.log.Clone(), nil
+func (c *Cluster) Model(name string, index int32) (model *tierlog.Log, err error) {
+	err = c.withPartition(name, index, func(t *topic, p *partition) error {
+		c.catchUp(t)
+		model = p.log.Clone()
+		return nil
+	})
+	return model, err
 }
 
 // SetReplica gives a broker a log of its own, which ListOffsets with the replica id -2 reads there.
 // The cluster owns it. With nil, the broker has the leader's log again.
-func (c *Cluster) SetReplica(topic string, partition, nodeID int32, log *tierlog.Log) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	_, p, err := c.partition(topic, partition)
-	if err != nil {
-		return err
-	}
-	if p.replicas == nil {
-		p.replicas = map[int32]*tierlog.Log{}
-	}
-	p.replicas[nodeID] = log
-	return nil
+func (c *Cluster) SetReplica(name string, index, nodeID int32, log *tierlog.Log) error {
+	return c.withPartition(name, index, func(_ *topic, p *partition) error {
+		if p.replicas == nil {
+			p.replicas = map[int32]*tierlog.Log{}
+		}
+		p.replicas[nodeID] = log
+		return nil
+	})
 }
 
 // MoveLeader makes a node the leader of a partition, in a new leader epoch.
-func (c *Cluster) MoveLeader(topic string, partition, nodeID int32) error {
+func (c *Cluster) MoveLeader(name string, index, nodeID int32) error {
+	return c.withPartition(name, index, func(t *topic, _ *partition) error {
+		c.catchUp(t)
+		if err := c.kfake.MoveTopicPartition(name, index, nodeID); err != nil {
+			return fmt.Errorf("sim: %w", err)
+		}
+		c.catchUp(t) // the new epoch
+		return nil
+	})
+}
+
+// withPartition calls use with c.mu locked, unless the partition has no model or the cluster is closed.
+func (c *Cluster) withPartition(name string, index int32, use func(*topic, *partition) error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	t, _, err := c.partition(topic, partition)
+	t, p, err := c.partition(name, index)
 	if err != nil {
 		return err
 	}
-	c.catchUp(t)
-	if err := c.kfake.MoveTopicPartition(topic, partition, nodeID); err != nil {
-		return fmt.Errorf("sim: %w", err)
-	}
-	c.catchUp(t) // the new epoch
-	return nil
+	return use(t, p)
 }
 
 // partition needs c.mu.

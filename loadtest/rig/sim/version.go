@@ -3,11 +3,7 @@
 
 package sim
 
-import (
-	"fmt"
-
-	"github.com/twmb/franz-go/pkg/kversion"
-)
+import "github.com/twmb/franz-go/pkg/kversion"
 
 // Version is the Kafka release that a broker responds as.
 type Version uint8
@@ -23,67 +19,34 @@ const (
 	Kafka43                // as Kafka42
 )
 
+// release is what differs between versions.
+type release struct {
+	name string
+	// apis returns the table of API versions.
+	apis func() *kversion.Versions
+	// These are the versions of ListOffsets. Source: ListOffsetsRequest.json at the release's tag; KIP-1005 (9),
+	// KIP-1075 (10), KIP-1023 (11). KIP-896 took version 0 out of Kafka 4.0.
+	minListOffsets, maxListOffsets int16
+}
+
+var releases = map[Version]release{ // only read
+	Kafka38: {"3.8", kversion.V3_8_0, 0, 8},
+	Kafka39: {"3.9", kversion.V3_9_0, 0, 9},
+	Kafka40: {"4.0", kversion.V4_0_0, 1, 10},
+	Kafka41: {"4.1", kversion.V4_1_0, 1, 10},
+	Kafka42: {"4.2", kversion.V4_2_0, 1, 11},
+	Kafka43: {"4.3", kversion.V4_3_0, 1, 11},
+}
+
 // String returns the release as people write it, such as "4.1".
-func (v Version) String() string {
-	switch v {
-	case Kafka38:
-		return "3.8"
-	case Kafka39:
-		return "3.9"
-	case Kafka40:
-		return "4.0"
-	case Kafka41:
-		return "4.1"
-	case Kafka42:
-		return "4.2"
-	case Kafka43:
-		return "4.3"
-	}
-	return fmt.Sprintf("Version(%d)", uint8(v))
-}
+func (v Version) String() string { return releases[v].name }
 
-// versions is the table of API versions that the release has.
-func (v Version) versions() (*kversion.Versions, error) {
-	switch v {
-	case Kafka38:
-		return kversion.V3_8_0(), nil
-	case Kafka39:
-		return kversion.V3_9_0(), nil
-	case Kafka40:
-		return kversion.V4_0_0(), nil
-	case Kafka41:
-		return kversion.V4_1_0(), nil
-	case Kafka42:
-		return kversion.V4_2_0(), nil
-	case Kafka43:
-		return kversion.V4_3_0(), nil
+// ParseVersion is the inverse of String.
+func ParseVersion(name string) (Version, bool) {
+	for v, r := range releases {
+		if r.name == name {
+			return v, true
+		}
 	}
-	return nil, fmt.Errorf("sim: unknown %v", v)
-}
-
-// maxListOffsets is the newest ListOffsets version that the release has.
-// Source: ListOffsetsRequest.json at the release's tag; KIP-1005 (9), KIP-1075 (10),
-// KIP-1023 (11).
-func (v Version) maxListOffsets() int16 {
-	switch v {
-	case Kafka38:
-		return 8
-	case Kafka39:
-		return 9
-	case Kafka42, Kafka43:
-		return 11
-	case Kafka40, Kafka41:
-	}
-	return 10
-}
-
-// minListOffsets is the oldest ListOffsets version that the release has. KIP-896 took
-// version 0 out of Kafka 4.0.
-func (v Version) minListOffsets() int16 {
-	switch v {
-	case Kafka38, Kafka39:
-		return 0
-	case Kafka40, Kafka41, Kafka42, Kafka43:
-	}
-	return 1
+	return 0, false
 }

@@ -6,7 +6,6 @@ package sim
 import (
 	"errors"
 	"fmt"
-	"io"
 	"math"
 	"net"
 	"sync"
@@ -14,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/loadtest/rig/kafka"
 	"tiergate/upstream/lookup"
 )
 
@@ -65,7 +65,7 @@ type conn struct {
 
 func (c *conn) Read(p []byte) (int, error) {
 	if len(c.unread) == 0 {
-		frame, err := readFrame(c.Conn)
+		frame, err := kafka.ReadFrame(c.Conn, codec.Limits{Min: codec.RequestFixedLen - codec.SizeLen, Max: maxRequestBytes})
 		if err != nil {
 			return 0, err
 		}
@@ -76,19 +76,6 @@ func (c *conn) Read(p []byte) (int, error) {
 	n := copy(p, c.unread)
 	c.unread = c.unread[n:]
 	return n, nil
-}
-
-func readFrame(r io.Reader) ([]byte, error) {
-	size := make([]byte, codec.SizeLen)
-	if _, err := io.ReadFull(r, size); err != nil {
-		return nil, err
-	}
-	if err := (codec.Limits{Min: codec.RequestFixedLen - codec.SizeLen, Max: maxRequestBytes}).Check(size); err != nil {
-		return nil, err
-	}
-	frame := append(size, make([]byte, codec.Size(size))...)
-	_, err := io.ReadFull(r, frame[codec.SizeLen:])
-	return frame, err
 }
 
 // request notes what the response to the frame needs and returns the frame that kfake gets.
@@ -124,7 +111,7 @@ func (c *conn) request(frame []byte) ([]byte, error) {
 	case kmsg.Fetch.Int16():
 		c.cluster.delayFetch(kreq.(*kmsg.FetchRequest), frame[body:])
 	case kmsg.ListOffsets.Int16():
-		if v := c.cluster.versionOf(c.nodeID); version < v.minListOffsets() || version > v.maxListOffsets() {
+		if r := c.cluster.releaseOf(c.nodeID); version < r.minListOffsets || version > r.maxListOffsets {
 			return nil, fmt.Errorf("ListOffsets version %d", version)
 		}
 		fallthrough

@@ -4,16 +4,15 @@
 package replicas
 
 import (
-	"errors"
 	"flag"
 	"fmt"
 	"slices"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"tiergate/loadtest/follower"
 	"tiergate/loadtest/rig/gate"
 	"tiergate/loadtest/rig/kafka"
 	"tiergate/loadtest/rig/machine"
@@ -27,7 +26,7 @@ var baselineFlag = flag.String("baseline", "", "another tiergate binary for Benc
 // An iteration is a round, and the order of the proxies rotates.
 func BenchmarkCostOfTheWay(b *testing.B) {
 	c := launch(b, replication.Options{Version: kafka.Kafka41, Mode: replication.Always, Properties: map[string]string{"replica.fetch.wait.max.ms": "500"}})
-	c.Must(c.CreateAssigned(c.Ctx, "cost", costPartitions, []int32{2, 1}, map[string]string{"min.insync.replicas": "2"}))
+	c.Must(c.CreateAssigned(c.Ctx, "cost", follower.CostPartitions, []int32{2, 1}, map[string]string{"min.insync.replicas": "2"}))
 	producer, err := c.Client(kgo.RequiredAcks(kgo.AllISRAcks()), kgo.ProducerLinger(0))
 	c.Must(err)
 	defer producer.Close()
@@ -105,26 +104,14 @@ func BenchmarkCostOfTheWay(b *testing.B) {
 	}
 }
 
-const costPartitions = 6
-
-// produce sends n records of 1 KiB, one at each pace, and returns the ms from when each was due to its acknowledgement.
-func (c *proxiedLab) produce(client *kgo.Client, n int, pace time.Duration) []float64 {
-	latencies, errs, value, began := make([]float64, n), make([]error, n), make([]byte, 1024), time.Now()
-	var pending sync.WaitGroup
-	pending.Add(n)
-	for i := range n {
-		due := began.Add(time.Duration(i) * pace)
-		if wait := time.Until(due); wait > 0 {
-			time.Sleep(wait) //nolint:forbidigo // It paces the records.
-		}
-		client.Produce(c.Ctx, &kgo.Record{Topic: "cost", Partition: int32(i % costPartitions), Value: value}, func(_ *kgo.Record, err error) {
-			latencies[i], errs[i] = time.Since(due).Seconds()*1000, err
-			pending.Done()
-		})
+// produce is follower.SendPaced, with the latencies in ms.
+func (c *proxiedLab) produce(client *kgo.Client, n int, pace time.Duration) (millis []float64) {
+	latencies, err := follower.SendPaced(c.Ctx, client, "cost", n, pace)
+	c.Must(err)
+	for _, latency := range latencies {
+		millis = append(millis, latency.Seconds()*1000)
 	}
-	pending.Wait()
-	c.Must(errors.Join(errs...))
-	return latencies
+	return millis
 }
 
 func quantile(values []float64, q float64) float64 {

@@ -1,8 +1,6 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-//go:build unix
-
 package kafka
 
 import (
@@ -38,6 +36,3 @@ func lockFile(ctx context.Context, path string) (unlock func(), err error) {
 		}
 	}
 }
-
-// signalGroup sends a signal to a process and all its children.
-func signalGroup(pid int, sig syscall.Signal) error { return syscall.Kill(-pid, sig) }

@@ -1,8 +1,6 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-//go:build unix
-
 package ports
 
 import "syscall"
