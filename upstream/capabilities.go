@@ -190,7 +190,7 @@ func (c *Cluster) controllerAmong(ctx context.Context, servers []string) error {
 }
 
 // fill queries broker and stores the results in row.
-func (c *Cluster) fill(ctx context.Context, broker login.Requester, row *Capability) {
+func (c *Cluster) fill(ctx context.Context, broker kmsg.Requestor, row *Capability) {
 	ctx, cancel := context.WithTimeout(ctx, c.opts.DialTimeout+2*c.opts.RequestTimeout)
 	defer cancel()
 	versions, err := c.requestVersions(ctx, broker)
@@ -230,7 +230,7 @@ func release(versions *kmsg.ApiVersionsResponse) string {
 	return guess
 }
 
-func (c *Cluster) requestVersions(ctx context.Context, broker login.Requester) (*kmsg.ApiVersionsResponse, error) {
+func (c *Cluster) requestVersions(ctx context.Context, broker kmsg.Requestor) (*kmsg.ApiVersionsResponse, error) {
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.ClientSoftwareName, req.ClientSoftwareVersion = "tiergate", c.opts.Version
 	resp, err := broker.Request(ctx, req)

@@ -10,9 +10,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/upstream/login/lockout"
+	"tiergate/upstream/lookup"
 )
 
 // deniedFor is how long DeniedConfigs tries a topic again after a lookup was denied. The topic may have been deleted since.
@@ -35,9 +34,9 @@ func (c *Cluster) DeniedConfigs(ctx context.Context) (limited bool, denied []str
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.opts.RequestTimeout)
 	defer cancel()
-	resps, _ := describeConfigs(ctx, c.client, kmsg.ConfigResourceTypeTopic, topics, []string{remoteStorageEnable})
-	for name, resp := range resps {
-		if resp.ErrorCode != kerr.TopicAuthorizationFailed.Code {
+	configs, _ := lookup.TopicConfigs(ctx, c.client, topics, remoteStorageEnable)
+	for name, config := range configs {
+		if !errors.Is(config.Err, kerr.TopicAuthorizationFailed) {
 			continue
 		}
 		limited = true
@@ -54,7 +53,7 @@ func (c *Cluster) lastingLoginFailure(err error) error {
 	if err == nil {
 		return nil
 	}
-	if paused, ok := errors.AsType[*lockout.Error](err); ok && paused.Refused || errors.Is(err, kerr.SaslAuthenticationFailed) {
+	if isRefusal(err) {
 		return fmt.Errorf("the login of the service client is refused, so correct upstream.sasl: %w", err)
 	}
 	// A broker that restarts also hangs up, but the service client has had a broker list before that.

@@ -15,7 +15,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/upstream/login"
 	"tiergate/upstream/lookup"
 )
 
@@ -53,7 +52,7 @@ const (
 	boundListeners      = "listeners"
 )
 
-func interBroker(ctx context.Context, broker login.Requester) (InterBroker, error) {
+func interBroker(ctx context.Context, broker kmsg.Requestor) (InterBroker, error) {
 	resp, err := broker.Request(ctx, lookup.BrokersRequest())
 	if err != nil {
 		return InterBroker{}, err
@@ -64,33 +63,26 @@ func interBroker(ctx context.Context, broker login.Requester) (InterBroker, erro
 	for i, n := range nodes {
 		ids[i] = strconv.Itoa(int(n.NodeID))
 	}
-	described, err := describeConfigs(ctx, broker, kmsg.ConfigResourceTypeBroker, ids,
-		[]string{interBrokerListener, interBrokerProtocol, advertisedListeners, boundListeners})
+	described, err := lookup.Configs(ctx, broker, kmsg.ConfigResourceTypeBroker, ids,
+		interBrokerListener, interBrokerProtocol, advertisedListeners, boundListeners)
 	if err != nil {
 		return InterBroker{}, err
 	}
 	err = errors.New("the broker is not in its own broker list")
 	for i, n := range nodes {
-		r, ok := described[ids[i]]
-		switch {
-		case !ok, r.ErrorCode == kerr.InvalidRequest.Code:
-		case r.ErrorCode != 0:
-			err = kerr.ErrorForCode(r.ErrorCode)
+		switch config := described[ids[i]]; {
+		case errors.Is(config.Err, lookup.ErrOmitted), errors.Is(config.Err, kerr.InvalidRequest):
+		case config.Err != nil:
+			err = config.Err
 		default:
-			return interBrokerIn(r.Configs, codec.Node{NodeID: n.NodeID, Host: n.Host, Port: n.Port})
+			return interBrokerIn(config.Values, codec.Node{NodeID: n.NodeID, Host: n.Host, Port: n.Port})
 		}
 	}
 	return InterBroker{}, err
 }
 
 // interBrokerIn reads a broker's configs. self is the broker as its own Metadata response has it.
-func interBrokerIn(configs []kmsg.DescribeConfigsResponseResourceConfig, self codec.Node) (InterBroker, error) {
-	values := map[string]string{}
-	for _, config := range configs {
-		if config.Value != nil {
-			values[config.Name] = *config.Value
-		}
-	}
+func interBrokerIn(values map[string]string, self codec.Node) (InterBroker, error) {
 	name := cmp.Or(values[interBrokerListener], values[interBrokerProtocol])
 	for listener := range strings.SplitSeq(cmp.Or(values[advertisedListeners], values[boundListeners]), ",") {
 		listed, address, ok := strings.Cut(strings.TrimSpace(listener), "://")

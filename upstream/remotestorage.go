@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -20,13 +19,10 @@ import (
 
 	"tiergate/cache"
 	"tiergate/codec"
-	"tiergate/upstream/login"
+	"tiergate/upstream/lookup"
 )
 
 const (
-	// topicsPerRequest bounds one DescribeConfigs: its response has two configs of each
-	// topic, about 100 KB in all.
-	topicsPerRequest = 500
 	// requestsAtOnce bounds the DescribeConfigs of one lookup in flight. They share
 	// connections, where brokers respond one after the other.
 	requestsAtOnce = 4
@@ -182,7 +178,7 @@ func (c *Cluster) loadStatuses(ctx context.Context, topics []string) map[string]
 		requested  = c.now()
 	)
 	requesting.SetLimit(requestsAtOnce)
-	for chunk := range slices.Chunk(topics, topicsPerRequest) {
+	for chunk := range slices.Chunk(topics, lookup.TopicsPerRequest) {
 		requesting.Go(func() error {
 			got, failed := c.requestTopics(ctx, chunk)
 			mu.Lock()
@@ -226,11 +222,11 @@ func (c *Cluster) remember(
 	return loaded
 }
 
-// requestTopics requests from any broker the configs of at most topicsPerRequest topics.
+// requestTopics requests from any broker the configs of at most lookup.TopicsPerRequest topics.
 // Every topic has a status in the result.
 func (c *Cluster) requestTopics(ctx context.Context, topics []string) (map[string]codec.RemoteStorage, []failedStatus) {
 	c.metrics.requests.Inc()
-	resps, err := describeConfigs(ctx, c.client, kmsg.ConfigResourceTypeTopic, topics, []string{remoteStorageEnable, cleanupPolicy})
+	configs, err := lookup.TopicConfigs(ctx, c.client, topics, remoteStorageEnable, cleanupPolicy)
 	loginErr := c.lastingLoginFailure(err)
 	statuses := make(map[string]codec.RemoteStorage, len(topics))
 	var failures []failedStatus
@@ -241,8 +237,8 @@ func (c *Cluster) requestTopics(ctx context.Context, topics []string) (map[strin
 			why.err = loginErr
 		} else if err != nil {
 			why.reason = requestFailure(err)
-		} else if resp, ok := resps[topic]; ok {
-			status, why.reason, why.err = topicStatus(resp)
+		} else if config := configs[topic]; !errors.Is(config.Err, lookup.ErrOmitted) {
+			status, why.reason, why.err = topicStatus(config)
 		} else {
 			why.reason = reasonAbsent
 			why.err = errors.New("the DescribeConfigs response omits the topic")
@@ -271,22 +267,20 @@ func requestFailure(err error) unknownReason {
 
 // topicStatus reads the response of one topic. UnifiedLog.isRemoteLogEnabled decides
 // in the broker: remote.storage.enable, not on a compacted topic.
-func topicStatus(resp kmsg.DescribeConfigsResponseResource) (codec.RemoteStorage, unknownReason, error) {
-	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
-		return codec.RemoteStorageUnavailable, errorReason(err), err
-	}
-	policies, _ := configValue(resp, cleanupPolicy)
-	for policy := range strings.SplitSeq(policies, ",") {
-		if strings.EqualFold(strings.TrimSpace(policy), "compact") {
+func topicStatus(config lookup.Config) (codec.RemoteStorage, unknownReason, error) {
+	for policy := range strings.SplitSeq(config.Values[cleanupPolicy], ",") {
+		if config.Err == nil && strings.EqualFold(strings.TrimSpace(policy), "compact") {
 			return codec.RemoteStorageDisabled, reasonNone, nil
 		}
 	}
-	return booleanConfig(resp, remoteStorageEnable)
+	return booleanConfig(config, remoteStorageEnable)
 }
 
-func booleanConfig(resp kmsg.DescribeConfigsResponseResource, name string) (codec.RemoteStorage, unknownReason, error) {
+func booleanConfig(config lookup.Config, name string) (codec.RemoteStorage, unknownReason, error) {
 	// Brokers give booleans in lower case (ConfigDef.convertToString).
-	switch value, ok := configValue(resp, name); {
+	switch value, ok := config.Values[name]; {
+	case config.Err != nil:
+		return codec.RemoteStorageUnavailable, errorReason(config.Err), config.Err
 	case !ok:
 		return codec.RemoteStorageUnavailable, reasonNoConfig, fmt.Errorf("the broker gives no %s", name)
 	case value == "true":
@@ -366,20 +360,12 @@ func (c *Cluster) loadRemoteStorageSystem(ctx context.Context, keys []string) ma
 
 // brokerRemoteStorage requests of a broker its own remote.log.storage.system.enable,
 // which needs DESCRIBE_CONFIGS on the cluster.
-func brokerRemoteStorage(ctx context.Context, broker login.Requester, nodeID int32) (codec.RemoteStorage, unknownReason, error) {
-	name := strconv.Itoa(int(nodeID))
-	resps, err := describeConfigs(ctx, broker, kmsg.ConfigResourceTypeBroker, []string{name}, []string{remoteStorageSystemEnable})
-	if err != nil {
-		return codec.RemoteStorageUnavailable, requestFailure(err), err
+func brokerRemoteStorage(ctx context.Context, broker kmsg.Requestor, nodeID int32) (codec.RemoteStorage, unknownReason, error) {
+	config := lookup.BrokerConfigs(ctx, broker, nodeID, remoteStorageSystemEnable)
+	if errors.Is(config.Err, lookup.ErrOmitted) {
+		config.Err = errors.New("the DescribeConfigs response omits the broker")
 	}
-	resp, ok := resps[name]
-	if !ok {
-		return codec.RemoteStorageUnavailable, reasonAbsent, errors.New("the DescribeConfigs response omits the broker")
-	}
-	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
-		return codec.RemoteStorageUnavailable, errorReason(err), err
-	}
-	return booleanConfig(resp, remoteStorageSystemEnable)
+	return booleanConfig(config, remoteStorageSystemEnable)
 }
 
 // countStatuses counts the results of a lookup, and logs its failures at a limited rate.

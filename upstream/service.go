@@ -18,7 +18,6 @@ import (
 	"tiergate/cache"
 	"tiergate/codec"
 	"tiergate/internal/output"
-	"tiergate/upstream/login"
 	"tiergate/upstream/login/lockout"
 	"tiergate/upstream/lookup"
 )
@@ -237,33 +236,4 @@ const maxDescribed = 30
 func describe(nodes []codec.Node) string {
 	texts := output.Texts(nodes, func(n codec.Node) string { return strconv.Itoa(int(n.NodeID)) + "=" + n.Address() })
 	return output.First(texts, maxDescribed, " ")
-}
-
-// describeConfigs requests the configs of resources of one kind. The result is keyed by resource name, and lacks
-// the resources that the broker left out.
-func describeConfigs(
-	ctx context.Context, to login.Requester, kind kmsg.ConfigResourceType, resources, configs []string,
-) (map[string]kmsg.DescribeConfigsResponseResource, error) {
-	resp, err := to.Request(ctx, lookup.ConfigsRequest(kind, resources, configs...))
-	if err != nil {
-		return nil, err
-	}
-	resps := make(map[string]kmsg.DescribeConfigsResponseResource, len(resources))
-	for _, r := range resp.(*kmsg.DescribeConfigsResponse).Resources {
-		if r.ResourceType == kind {
-			resps[r.ResourceName] = r
-		}
-	}
-	return resps, nil
-}
-
-// configValue is the value of a config in a response. A sensitive value, which a
-// broker gives as null, counts as not there.
-func configValue(r kmsg.DescribeConfigsResponseResource, name string) (string, bool) {
-	for _, config := range r.Configs {
-		if config.Name == name && config.Value != nil {
-			return *config.Value, true
-		}
-	}
-	return "", false
 }

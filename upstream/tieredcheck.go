@@ -7,13 +7,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"tiergate/codec"
+	"tiergate/upstream/lookup"
 )
 
 // checkPatience bounds how long CheckTieredOffsets reads. 500,000 records take a second.
@@ -59,10 +57,7 @@ func (c *Cluster) otherManager(ctx context.Context, nodeID int32) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.opts.RequestTimeout)
 	defer cancel()
-	name := strconv.Itoa(int(nodeID))
-	resps, _ := describeConfigs(ctx, c.client.Broker(int(nodeID)), kmsg.ConfigResourceTypeBroker,
-		[]string{name}, []string{codec.MetadataManagerClass})
-	class, said := configValue(resps[name], codec.MetadataManagerClass)
+	class, said := lookup.BrokerConfigs(ctx, c.client.Broker(int(nodeID)), nodeID, codec.MetadataManagerClass).Values[codec.MetadataManagerClass]
 	if !said || class == codec.TopicBasedManager {
 		return nil
 	}

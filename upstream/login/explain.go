@@ -128,14 +128,9 @@ func (e Explainer) Lacking() string {
 	return "; it may require " + strings.Join(wants, " or ")
 }
 
-// Requester is a kgo.Client or one kgo.Broker of it.
-type Requester interface {
-	Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error)
-}
-
 // Offered returns the mechanisms that a broker's port offers. client must be one without SASL.
 // The list is empty if the port has no SASL, or if the broker does not respond.
-func Offered(ctx context.Context, client Requester) []string {
+func Offered(ctx context.Context, client kmsg.Requestor) []string {
 	req := kmsg.NewPtrSASLHandshakeRequest()
 	req.Mechanism = "UNKNOWN" // the error response has the list
 	resp, err := client.Request(ctx, req)

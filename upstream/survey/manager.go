@@ -8,10 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
 	"tiergate/upstream/lookup"
@@ -28,7 +26,8 @@ func (s *survey) explainByManager(ctx context.Context, partitions []*Partition) 
 	if len(failed) == 0 {
 		return
 	}
-	class := s.managerOf(ctx, failed[0].Leader)
+	leader := failed[0].Leader
+	class := lookup.BrokerConfigs(ctx, s.nodes[leader], leader, codec.MetadataManagerClass).Values[codec.MetadataManagerClass] // It is empty if unknown.
 	for _, p := range failed {
 		switch {
 		case class == "" && errors.Is(p.RemoteLogErr, remotemetadata.ErrNoTopic): // The default manager creates its topic at once.
@@ -42,19 +41,4 @@ func (s *survey) explainByManager(ctx context.Context, partitions []*Partition) 
 func fitsOtherManager(err error) bool {
 	_, isGap := errors.AsType[Gap](err)
 	return isGap || errors.Is(err, remotemetadata.ErrNoTopic) || errors.Is(err, kerr.TopicAuthorizationFailed)
-}
-
-// managerOf returns the class of a node's metadata manager, or "" if it is not known. It needs DESCRIBE_CONFIGS on the cluster.
-func (s *survey) managerOf(ctx context.Context, id int32) string {
-	req := lookup.ConfigsRequest(kmsg.ConfigResourceTypeBroker, []string{strconv.Itoa(int(id))}, codec.MetadataManagerClass)
-	resp, err := req.RequestWith(ctx, s.nodes[id])
-	if err != nil || len(resp.Resources) != 1 {
-		return ""
-	}
-	for _, c := range resp.Resources[0].Configs {
-		if c.Name == codec.MetadataManagerClass && c.Value != nil {
-			return *c.Value
-		}
-	}
-	return ""
 }

@@ -90,7 +90,7 @@ func (m *metadataTopic) broker(id int32) kmsg.Requestor {
 			if req.Resources[0].ResourceType != kmsg.ConfigResourceTypeBroker {
 				break
 			}
-			broker := kmsg.DescribeConfigsResponseResource{ErrorCode: kerr.ClusterAuthorizationFailed.Code}
+			broker := kmsg.DescribeConfigsResponseResource{ResourceName: req.Resources[0].ResourceName, ErrorCode: kerr.ClusterAuthorizationFailed.Code}
 			if m.manager != "" {
 				broker.ErrorCode = 0
 				broker.Configs = []kmsg.DescribeConfigsResponseResourceConfig{{Name: codec.MetadataManagerClass, Value: &m.manager}}

@@ -186,17 +186,11 @@ func (r *run) readLag(ctx context.Context, v *placement.View) lagTime {
 
 func lagOf(ctx context.Context, broker kmsg.Requestor, id int32) time.Duration {
 	const name = "replica.lag.time.max.ms"
-	req := lookup.ConfigsRequest(kmsg.ConfigResourceTypeBroker, []string{strconv.Itoa(int(id))}, name)
-	resp, err := req.RequestWith(ctx, broker)
-	if err != nil || len(resp.Resources) != 1 {
+	ms, err := strconv.ParseInt(lookup.BrokerConfigs(ctx, broker, id, name).Values[name], 10, 32)
+	if err != nil {
 		return defaultLag
 	}
-	for _, c := range resp.Resources[0].Configs {
-		if ms, err := strconv.ParseInt(*cmp.Or(c.Value, new("")), 10, 32); err == nil && c.Name == name {
-			return time.Duration(ms) * time.Millisecond
-		}
-	}
-	return defaultLag
+	return time.Duration(ms) * time.Millisecond
 }
 
 // checkBackoff refuses a broker whose replicas in the ISR would fall behind when the redirect closes its connections.

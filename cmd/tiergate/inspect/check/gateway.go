@@ -106,22 +106,8 @@ func brokerConfigs(ctx context.Context, to kmsg.Requestor, broker upstream.Capab
 	}
 	ctx, cancel := context.WithTimeout(ctx, addressTime)
 	defer cancel()
-	resp, err := lookup.ConfigsRequest(kmsg.ConfigResourceTypeBroker, []string{nodeID(broker)}, names...).RequestWith(ctx, to)
-	if err != nil {
-		return nil, err
-	}
-	values := map[string]string{}
-	for _, resource := range resp.Resources {
-		if err := kerr.ErrorForCode(resource.ErrorCode); err != nil {
-			return nil, err
-		}
-		for _, c := range resource.Configs {
-			if c.Value != nil {
-				values[c.Name] = *c.Value
-			}
-		}
-	}
-	return values, nil
+	config := lookup.BrokerConfigs(ctx, to, broker.NodeID, names...)
+	return config.Values, config.Err
 }
 
 // has reports whether an entry names an address.
