@@ -17,8 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"tiergate/codec"
-	"tiergate/loadtest/rig/tierlog"
-	"tiergate/test/kit/stand"
+	"tiergate/upstream/lookup"
 )
 
 // balancer is a bootstrap server that leads to a broker of the test's choice.
@@ -71,7 +70,7 @@ func TestClientIsReplacedDuringARequest(t *testing.T) {
 	defer c.Close()
 	var requesting sync.WaitGroup
 	requesting.Go(func() {
-		got, err := describeConfigs(testContext(t), c, kmsg.ConfigResourceTypeTopic, []string{"orders"}, []string{remoteStorageEnable})
+		got, err := lookup.Configs(testContext(t), c, kmsg.ConfigResourceTypeTopic, []string{"orders"}, remoteStorageEnable)
 		if err != nil || len(got) != 1 {
 			t.Errorf("response %v, %v; want the configs of one topic", got, err)
 		}
@@ -84,72 +83,6 @@ func TestClientIsReplacedDuringARequest(t *testing.T) {
 	<-k.arrived
 	close(k.hold)
 	requesting.Wait()
-}
-
-// The reader of __remote_log_metadata follows, too.
-func TestAllBrokersOfTheMetadataTopicMove(t *testing.T) {
-	t.Parallel()
-	from, to := newMetadataLog(t, withTopic(), kfake.NumBrokers(60)), newMetadataLog(t, withTopic())
-	from.write(t, uploaded(1, 9), tierlog.CopySegmentStarted, tierlog.CopySegmentFinished)
-	to.write(t, uploaded(1, 19), tierlog.CopySegmentStarted, tierlog.CopySegmentFinished)
-	was, is := from.ListenAddrs()[0], to.ListenAddrs()[0]
-	var broker atomic.Pointer[string]
-	broker.Store(&was)
-	clock, log := newClock(), &logged{}
-	c := newTestCluster(t, Options{
-		BootstrapServers: []string{balancer}, Own: leadsTo(&broker), TieredOffsets: TieredOffsetsFromMetadataTopic, Logger: log.logger(),
-	}, clock.now)
-	c.Start(t.Context())
-	if got := shown(t, c, 1); got != "0 9" {
-		t.Fatalf("got %q, want 0 9", got)
-	}
-	from.Close()
-	broker.Store(&is)
-	eventually(t, "a new reading", func() bool {
-		clock.pass(time.Second)
-		return len(log.lines("no broker has described the topic")) == 1
-	})
-	if got := shown(t, c, 1); got != "0 19" {
-		t.Errorf("got %q, want 0 19", got)
-	}
-}
-
-// What was read of __remote_log_metadata outlives a time in which no broker can be reached.
-func TestReadingOutlivesAnOutage(t *testing.T) {
-	stand.Tier(t, stand.CI)
-	t.Parallel()
-	from := newMetadataLog(t, withTopic())
-	from.write(t, uploaded(1, 9), tierlog.CopySegmentStarted, tierlog.CopySegmentFinished)
-	clock, log := newClock(), &logged{}
-	c := newTestCluster(t, Options{
-		BootstrapServers: from.ListenAddrs(), TieredOffsets: TieredOffsetsFromMetadataTopic, Logger: log.logger(),
-	}, clock.now)
-	c.Start(t.Context())
-	if got := shown(t, c, 1); got != "0 9" {
-		t.Fatalf("got %q, want 0 9", got)
-	}
-	from.Close()
-	// Not at once: a list that Start has requested can still be on its way, and is then shared.
-	eventually(t, "no broker list from a broker that is down", func() bool {
-		clock.pass(minRefresh)
-		return c.BrokerList(testContext(t)) != nil
-	})
-	compared := func() { // the third is taken after a comparison that began after the first
-		for range 3 {
-			select {
-			case c.tieredReader.kick <- struct{}{}:
-			case <-testContext(t).Done():
-				t.Fatal("the topic is not compared any more")
-			}
-		}
-	}
-	clock.pass(2 * time.Minute)
-	compared()
-	c.refusedBy.Store(nil) // the service client has a broker list again
-	compared()
-	if lines := log.lines("no broker has described the topic"); len(lines) > 0 {
-		t.Errorf("the reading ended: %q", lines)
-	}
 }
 
 // The only broker advertises an address at which a broker of another cluster listens. That broker is too old

@@ -6,13 +6,18 @@ package upstream
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"tiergate/cache"
+	"tiergate/cache/tiered"
 	"tiergate/codec"
+	"tiergate/upstream/lookup"
+	"tiergate/upstream/remotemetadata"
 )
 
 const (
@@ -31,6 +36,9 @@ const (
 // Cluster is one Kafka cluster as the proxy sees it. All methods are safe for
 // concurrent use; each says whether it blocks.
 type Cluster struct {
+	// Tiered has the highest tiered offsets for brokers that lack timestamp -5. See Options.TieredOffsets.
+	Tiered *remotemetadata.Follower
+
 	opts    Options
 	now     func() time.Time
 	metrics *metrics
@@ -57,8 +65,6 @@ type Cluster struct {
 	evidence evidence
 	foreign  foreigners
 
-	tieredReader *tieredReader // nil: Options.TieredOffsets are off
-
 	id         atomic.Pointer[string]    // the id of the cluster that is served; see clusterid.go
 	listed     atomic.Bool               // the service client has had a broker list
 	nextServer atomic.Uint32             // where the next DialBootstrap begins
@@ -76,14 +82,11 @@ type Cluster struct {
 // New checks the options and prepares everything. It connects to nothing: a cluster
 // that is down is no error here. The caller must Close it.
 func New(opts Options) (*Cluster, error) {
-	return newCluster(opts, time.Now)
-}
-
-func newCluster(opts Options, now func() time.Time) (*Cluster, error) {
 	opts, err := opts.withDefaults()
 	if err != nil {
 		return nil, fmt.Errorf("upstream: %w", err)
 	}
+	now := opts.Now
 	c := &Cluster{
 		opts:   opts,
 		now:    now,
@@ -112,11 +115,9 @@ func newCluster(opts Options, now func() time.Time) (*Cluster, error) {
 	bounds.MaxEntries = opts.MaxTopics
 	c.statuses = cache.NewLoading(c.loadStatuses, bounds)
 	c.lastKnown = cache.NewLoading[string, codec.RemoteStorage](nil, bounds)
-	if opts.TieredOffsets != TieredOffsetsOff {
-		c.tieredReader = newTieredReader(c)
-	}
+	c.Tiered = c.newFollower()
 	if opts.TieredOffsets == TieredOffsetsFromMetadataTopic {
-		c.tieredReader.demand.begin()
+		c.Tiered.Begin()
 	}
 	c.metrics = newMetrics(c)
 	c.dialer.dials = c.metrics.dials
@@ -125,6 +126,24 @@ func newCluster(opts Options, now func() time.Time) (*Cluster, error) {
 		return nil, fmt.Errorf("upstream: register metrics: %w", err)
 	}
 	return c, nil
+}
+
+func (c *Cluster) newFollower() *remotemetadata.Follower {
+	return remotemetadata.NewFollower(remotemetadata.FollowerOptions{
+		Off: c.opts.TieredOffsets == TieredOffsetsOff, Logger: c.opts.Logger, Now: c.opts.Now,
+		Limits:   tiered.Limits{Partitions: c.opts.MaxTieredPartitions, AllInFlight: c.opts.MaxInFlightSegments},
+		ClientID: c.opts.ClientID, Broker: c.client.Broker, RequestTimeout: c.opts.RequestTimeout,
+		Recovery: c.readyWindow(), Explain: c.plain, LoginFailure: c.lastingLoginFailure,
+		Reachable: func() bool { return c.refusedBy.Load() == nil },
+		NewClient: func(more ...kgo.Opt) (*kgo.Client, error) { return c.newClientWith(c.seeds(), more...) },
+		CheckCluster: func(resp *kmsg.MetadataResponse) error {
+			if c.client.isOurs(resp) {
+				return nil
+			}
+			c.avoidServers(*resp.ClusterID)
+			return errForeign
+		},
+	})
 }
 
 // Start begins to keep the node map current, now and every MetadataRefresh, until
@@ -139,9 +158,7 @@ func (c *Cluster) Start(ctx context.Context) {
 		}
 		c.loops.Go(func() { run(c.keepNodes) })
 		c.loops.Go(func() { run(c.watchServers) })
-		if c.tieredReader != nil {
-			c.loops.Go(func() { run(c.tieredReader.run) })
-		}
+		c.loops.Go(func() { run(c.Tiered.Run) })
 	})
 }
 
@@ -235,7 +252,7 @@ func (c *Cluster) keepNodes(ctx context.Context) {
 		} else {
 			retry = minRefresh
 		}
-		timer := time.NewTimer(jitter(wait))
+		timer := time.NewTimer(lookup.Jitter(wait))
 		select {
 		case <-ctx.Done():
 			timer.Stop()
@@ -245,9 +262,4 @@ func (c *Cluster) keepNodes(ctx context.Context) {
 			timer.Stop()
 		}
 	}
-}
-
-// jitter spreads d by a tenth either way, so that many proxies do not send requests at once.
-func jitter(d time.Duration) time.Duration {
-	return time.Duration(float64(d) * (0.9 + 0.2*rand.Float64())) //nolint:gosec // spreads load, keeps no secret
 }

@@ -88,10 +88,6 @@ func (c *Cluster) brokerListAt(ctx context.Context, way route) (listedBrokers, e
 	if err := c.opts.logins.passOver(way.address); err != nil {
 		return listedBrokers{}, err
 	}
-	opts, err := c.serviceOptions(way.address)
-	if err != nil {
-		return listedBrokers{}, err
-	}
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		conn, err := c.dialer.dialResolved(ctx, way, c.opts.Own)
 		if err != nil {
@@ -103,7 +99,7 @@ func (c *Cluster) brokerListAt(ctx context.Context, way route) (listedBrokers, e
 		}
 		return c.opts.logins.dialed(conn, way.address), nil
 	}
-	client, err := kgo.NewClient(append(opts, kgo.Dialer(dial))...)
+	client, err := c.newClientWith([]string{way.address}, kgo.Dialer(dial))
 	if err != nil {
 		return listedBrokers{}, err
 	}

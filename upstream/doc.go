@@ -6,7 +6,7 @@
 // client, the service client, which requests broker lists and the remote.storage.enable of topics.
 //
 // If it is configured, a second client reads the topic __remote_log_metadata. That gives the highest tiered offsets
-// for brokers that lack timestamp -5 (see HighestTiered).
+// for brokers that lack timestamp -5 (see Cluster.Tiered).
 //
 // The bytes of sessions do not pass through this package: a dialed connection belongs to the caller. The package
 // only watches whether the connection still leads to the right node.

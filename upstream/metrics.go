@@ -95,10 +95,7 @@ func newMetrics(c *Cluster) *metrics {
 		failed: map[int32]struct{}{},
 	}
 	m.failures.WithLabelValues("other")
-	m.gauges = cacheMetrics(c)
-	if c.tieredReader != nil {
-		m.gauges = append(m.gauges, c.tieredReader.metrics)
-	}
+	m.gauges = append(cacheMetrics(c), c.Tiered)
 	// Create every series now, so that a rate includes its first increase.
 	for _, target := range []dialTarget{targetBootstrap, targetNode, targetAddress, targetService} {
 		for _, result := range []dialResult{dialConnected, dialFailed, dialRemembered, dialGaveUp, dialOwn, dialShortage} {

@@ -50,9 +50,9 @@ type Options struct {
 	// TieredTopics have remote storage on without a lookup: for clusters that deny
 	// DESCRIBE_CONFIGS to the service client. Exact names.
 	TieredTopics []string
-	// TieredOffsets says whether HighestTiered works. Default off.
+	// TieredOffsets says whether Cluster.Tiered works. Default off.
 	TieredOffsets TieredOffsets
-	// MaxTieredPartitions limits the partitions that HighestTiered tracks, including those of deleted topics.
+	// MaxTieredPartitions limits the partitions that Cluster.Tiered tracks, including those of deleted topics.
 	// Partitions beyond the limit are unknown.
 	MaxTieredPartitions int
 	// MaxInFlightSegments bounds the segments whose upload has begun and not ended, of all
@@ -80,10 +80,26 @@ type Options struct {
 	Logger *slog.Logger
 	// Registerer gets the metrics. Default: none are registered.
 	Registerer prometheus.Registerer
+	// Now is the clock. Default: time.Now.
+	Now func() time.Time
 
 	// logins is shared by the cluster's clients and its dialer. withDefaults sets it.
 	logins *logins
 }
+
+// TieredOffsets says whether highest tiered offsets are read from __remote_log_metadata.
+type TieredOffsets uint8
+
+const (
+	// TieredOffsetsOff leaves the topic alone.
+	TieredOffsetsOff TieredOffsets = iota
+	// TieredOffsetsFromMetadataTopic reads the topic from Start to Close: for brokers that
+	// have no -5 (Kafka 3.6 to 3.8). The service client needs READ on it.
+	TieredOffsetsFromMetadataTopic
+	// TieredOffsetsOnDemand begins to read the topic at the first call of Need. So a cluster that has newer
+	// brokers, no tiered topic or no client for -6 feels nothing of the reader.
+	TieredOffsetsOnDemand
+)
 
 // withDefaults returns the options complete and checked; all errors at once.
 func (o Options) withDefaults() (Options, error) {
@@ -121,6 +137,9 @@ func (o Options) withDefaults() (Options, error) {
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
+	}
+	if o.Now == nil {
+		o.Now = time.Now
 	}
 	o.BootstrapServers = slices.Clone(o.BootstrapServers)
 	o.logins = new(logins)

@@ -166,7 +166,7 @@ func (c *Cluster) tryPassword(ctx context.Context, secret string, addresses ...s
 	opts.TieredOffsets = TieredOffsetsOff
 	opts.SASL = new(*opts.SASL)
 	opts.SASL.Password = func() (string, error) { return secret, nil }
-	trial, err := newCluster(opts, c.now)
+	trial, err := New(opts)
 	if err != nil {
 		return "", err
 	}

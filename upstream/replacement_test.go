@@ -18,6 +18,7 @@ import (
 
 	rig "tiergate/loadtest/rig/kafka"
 	"tiergate/upstream/login"
+	"tiergate/upstream/lookup"
 )
 
 // places are the addresses a to f, at which simulated clusters come and go.
@@ -350,7 +351,7 @@ func TestOwnRequestsStayAwayFromAnOutdatedServer(t *testing.T) {
 	if _, err := client.Request(testContext(t), kmsg.NewPtrMetadataRequest()); !errors.Is(err, errNotReplaced) {
 		t.Fatalf("got %v, want %v", err, errNotReplaced)
 	}
-	if _, err := describeConfigs(testContext(t), client, kmsg.ConfigResourceTypeTopic, []string{"orders"}, nil); err == nil {
+	if _, err := lookup.Configs(testContext(t), client, kmsg.ConfigResourceTypeTopic, []string{"orders"}); err == nil {
 		t.Error("a response while the first cluster is down")
 	}
 	second.wantRequested(t)

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"strconv"
 	"time"
 
@@ -33,17 +34,16 @@ const (
 // ApiVersions response of the broker it goes to (KIP-896: a fixed old version is
 // refused by newer brokers). It connects when the first request is made.
 func (c *Cluster) newServiceClient(servers ...string) (*kgo.Client, error) {
-	opts, err := c.serviceOptions(servers...)
+	return c.newClientWith(servers)
+}
+
+// newClientWith is newServiceClient with further options, which overrule the usual ones.
+func (c *Cluster) newClientWith(servers []string, more ...kgo.Opt) (*kgo.Client, error) {
+	authentication, err := c.authentication() // dialService does TLS
 	if err != nil {
 		return nil, err
 	}
-	return kgo.NewClient(opts...)
-}
-
-// serviceOptions are those of every client of our own.
-func (c *Cluster) serviceOptions(servers ...string) ([]kgo.Opt, error) {
-	authentication, err := c.authentication() // dialService does TLS
-	return append(c.anonymousOptions(servers...), authentication...), err
+	return kgo.NewClient(slices.Concat(c.anonymousOptions(servers...), authentication, more)...)
 }
 
 // anonymousOptions are those of a client without SASL.
@@ -57,7 +57,7 @@ func (c *Cluster) anonymousOptions(servers ...string) []kgo.Opt {
 		kgo.RequestTimeoutOverhead(min(max(c.opts.RequestTimeout, 100*time.Millisecond), 15*time.Minute)), // kgo takes no others
 		kgo.RetryTimeout(2 * c.opts.RequestTimeout),
 		// Brokers that are down fail from memory in no time: go on to the next quickly.
-		kgo.RetryBackoffFn(func(int) time.Duration { return jitter(50 * time.Millisecond) }),
+		kgo.RetryBackoffFn(func(int) time.Duration { return lookup.Jitter(50 * time.Millisecond) }),
 		kgo.MetadataMaxAge(time.Hour), // keepNodes requests it more often
 		// Above the usual intervals of requests, so that connections are used again; twice as long
 		// is below the brokers' connections.max.idle.ms.

@@ -108,11 +108,7 @@ func (s *silence) startProbe(h *health, address string) {
 }
 
 func (s *silence) probe(address string) error {
-	opts, err := s.cluster.serviceOptions(address)
-	if err != nil {
-		return err
-	}
-	client, err := kgo.NewClient(append(opts, kgo.Dialer(s.cluster.dialer.dialService))...)
+	client, err := s.cluster.newClientWith([]string{address}, kgo.Dialer(s.cluster.dialer.dialService))
 	if err != nil {
 		return err
 	}

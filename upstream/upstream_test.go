@@ -232,7 +232,8 @@ func (k *kafka) wantRequested(t *testing.T, want ...[]string) {
 // newTestCluster makes a Cluster that is closed with the test.
 func newTestCluster(t *testing.T, opts Options, now func() time.Time) *Cluster {
 	t.Helper()
-	c, err := newCluster(opts, now)
+	opts.Now = now
+	c, err := New(opts)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,8 +11,10 @@ package lookup
 import (
 	"cmp"
 	"errors"
+	"math/rand/v2"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // Replica ids of a request that is not a follower's. Source: ListOffsetsRequest.java.
@@ -83,4 +85,9 @@ func inOrder[T any](rows []Row, found map[Partition]T, omitted T) []T {
 		}
 	}
 	return all
+}
+
+// Jitter spreads d by a tenth either way, so that many proxies do not send requests at once.
+func Jitter(d time.Duration) time.Duration {
+	return time.Duration(float64(d) * (0.9 + 0.2*rand.Float64())) //nolint:gosec // spreads load, keeps no secret
 }

@@ -31,30 +31,19 @@ func (c *Cluster) readUploads(ctx context.Context, parts []*comparison) {
 	if len(parts) == 0 {
 		return
 	}
-	fail := func(p *comparison, err error) {
-		p.Err = fmt.Errorf("%w: %w", ErrUploads, err)
-		if p.config.Err != nil { // The topic may not be tiered at all.
-			p.Err = fmt.Errorf("%w: %w", ErrConfigs, p.config.Err)
-		}
-	}
-	metadata, err := remotemetadata.Describe(ctx, c.Broker(-1))
-	if err != nil {
-		for _, p := range parts {
-			fail(p, err)
-		}
-		return
-	}
-
 	wanted := make([]remotemetadata.Wanted, len(parts))
 	for i, p := range parts {
 		start := p.State.Start.Offset
 		wanted[i] = remotemetadata.Wanted{TopicID: p.topicID, Partition: p.Index, From: start, DeletedFrom: &start}
 		wanted[i].Done = func(segments *tiered.Segments, err error) {
-			if err != nil {
-				fail(p, err)
-				return
+			switch {
+			case err == nil:
+				p.uploads = highestOfEpochs(segments.Uploads(p.topicID, p.Index))
+			case p.config.Err != nil: // The topic may not be tiered at all.
+				p.Err = fmt.Errorf("%w: %w", ErrConfigs, p.config.Err)
+			default:
+				p.Err = fmt.Errorf("%w: %w", ErrUploads, err)
 			}
-			p.uploads = highestOfEpochs(segments.Uploads(p.topicID, p.Index))
 		}
 	}
 	reader := remotemetadata.Reader{
@@ -64,7 +53,7 @@ func (c *Cluster) readUploads(ctx context.Context, parts []*comparison) {
 			c.OnProgress(fmt.Sprintf("%s, at record %d of %d", codec.RemoteLogMetadata, read, total))
 		},
 	}
-	reader.Read(ctx, metadata, wanted)
+	reader.DescribeAndRead(ctx, wanted)
 }
 
 // highestOfEpochs returns the highest uploaded offset of each leader epoch, newest epoch first.

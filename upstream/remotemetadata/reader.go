@@ -1,11 +1,12 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package remotemetadata reads __remote_log_metadata. A Reader finds the remote segments of some partitions, and a Tail
-// finds their latest copies.
+// Package remotemetadata reads __remote_log_metadata. A Follower keeps the highest tiered offsets of all partitions current,
+// for the proxy. A Reader finds the remote segments of some partitions, and a Tail finds their latest copies.
 //
-// Both read only the partitions of that topic which have their records, so the others may be offline. The proxy's
-// reader cannot be used for this, because it follows all of them.
+// The Follower needs every partition of that topic, and waits for new records with a consumer of its own. The other two read
+// only the partitions that have their records, so the rest may be offline, and they send single requests on their caller's
+// connections.
 package remotemetadata
 
 import (
@@ -22,7 +23,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"tiergate/cache/tiered"
-	"tiergate/codec"
 	"tiergate/internal/program"
 	"tiergate/upstream/lookup"
 )
@@ -85,6 +85,18 @@ type source struct {
 	err        error
 }
 
+// DescribeAndRead is Read for the topic as Cluster describes it.
+func (r *Reader) DescribeAndRead(ctx context.Context, wanted []Wanted) {
+	topic, err := Describe(ctx, r.Cluster)
+	if err != nil {
+		for _, w := range wanted {
+			w.Done(nil, err)
+		}
+		return
+	}
+	r.Read(ctx, topic, wanted)
+}
+
 // Read returns when it has called Done for each wanted partition. The topic must have at least one source.
 func (r *Reader) Read(ctx context.Context, topic Topic, wanted []Wanted) {
 	sources := sourcesOf(topic, wanted)
@@ -122,10 +134,9 @@ func sourcesOf(topic Topic, wanted []Wanted) (sources []*source) {
 		index := tiered.MetadataPartition(w.TopicID, w.Partition, len(topic.Sources))
 		bySource[index] = append(bySource[index], w)
 	}
-	for i, s := range topic.Sources {
-		id := lookup.Partition{Topic: codec.RemoteLogMetadata, Index: int32(i)}
+	for i, id := range topic.partitions() {
 		if described := bySource[id.Index]; len(described) > 0 {
-			sources = append(sources, &source{Source: s, Partition: id, wanted: described})
+			sources = append(sources, &source{Source: topic.Sources[i], Partition: id, wanted: described})
 		}
 	}
 	return sources

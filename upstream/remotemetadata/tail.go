@@ -88,7 +88,7 @@ func (t *Tail) Read(ctx context.Context, cluster kmsg.Requestor, broker func(nod
 	if err != nil {
 		return err
 	}
-	if topic.ID != t.topic.ID || len(topic.Sources) != len(t.topic.Sources) {
+	if !topic.isSame(t.topic) {
 		t.sources = nil
 	}
 	t.topic = topic

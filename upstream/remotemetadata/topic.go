@@ -9,8 +9,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
@@ -52,6 +54,14 @@ func Describe(ctx context.Context, cluster kmsg.Requestor) (Topic, error) {
 	if err != nil {
 		return Topic{}, err
 	}
+	topic, err := topicIn(resp)
+	if err != nil && !errors.Is(err, ErrNoTopic) {
+		err = fmt.Errorf("%s: %w", codec.RemoteLogMetadata, err)
+	}
+	return topic, err
+}
+
+func topicIn(resp *kmsg.MetadataResponse) (Topic, error) {
 	if len(resp.Topics) != 1 {
 		return Topic{}, lookup.ErrOmitted
 	}
@@ -60,17 +70,67 @@ func Describe(ctx context.Context, cluster kmsg.Requestor) (Topic, error) {
 		return Topic{}, ErrNoTopic
 	}
 	if described.ErrorCode != 0 || len(described.Partitions) == 0 {
-		return Topic{}, fmt.Errorf("%s: %w", codec.RemoteLogMetadata, cmp.Or(kerr.ErrorForCode(described.ErrorCode), lookup.ErrOmitted))
+		return Topic{}, cmp.Or(kerr.ErrorForCode(described.ErrorCode), lookup.ErrOmitted)
 	}
 
 	topic := Topic{ID: described.TopicID}
 	slices.SortFunc(described.Partitions, func(a, b kmsg.MetadataResponseTopicPartition) int { return cmp.Compare(a.Partition, b.Partition) })
 	for i, p := range described.Partitions {
 		if int(p.Partition) != i {
-			return Topic{}, fmt.Errorf("%s: %w", codec.RemoteLogMetadata, lookup.ErrOmitted)
+			return Topic{}, lookup.ErrOmitted
 		}
 		topic.Sources = append(topic.Sources, Source{Leader: p.Leader})
 		topic.SingleReplica = topic.SingleReplica || len(p.Replicas) == 1
 	}
 	return topic, nil
+}
+
+// isSame reports whether the topic has neither been created anew nor got more partitions.
+func (t Topic) isSame(before Topic) bool {
+	return t.ID == before.ID && len(t.Sources) == len(before.Sources)
+}
+
+// partitions returns each partition of the topic at its index.
+func (t Topic) partitions() []lookup.Partition {
+	all := make([]lookup.Partition, len(t.Sources))
+	for i := range all {
+		all[i] = lookup.Partition{Topic: codec.RemoteLogMetadata, Index: int32(i)}
+	}
+	return all
+}
+
+// byLeader returns the partitions of each leader. Those without a leader are under -1.
+func (t Topic) byLeader() map[int32][]lookup.Partition {
+	led := map[int32][]lookup.Partition{}
+	for i, p := range t.partitions() {
+		led[t.Sources[i].Leader] = append(led[t.Sources[i].Leader], p)
+	}
+	return led
+}
+
+// ends returns the end offset of each partition whose leader has returned one. Each leader gets one request of its own.
+// kgo would dial a dead leader again and again, and hold back the responses of the others until ctx ends.
+func (t Topic) ends(ctx context.Context, client *kgo.Client) map[int32]int64 {
+	var (
+		mu         sync.Mutex
+		ends       = make(map[int32]int64, len(t.Sources))
+		requesting sync.WaitGroup
+	)
+	for leader, partitions := range t.byLeader() {
+		if leader < 0 {
+			continue
+		}
+		requesting.Go(func() {
+			got, _ := lookup.ListOffsets(ctx, client.Broker(int(leader)), lookup.Consumer, lookup.Rows(partitions, codec.LatestTimestamp))
+			mu.Lock()
+			defer mu.Unlock()
+			for i, end := range got {
+				if end.Known() {
+					ends[partitions[i].Index] = end.Offset
+				}
+			}
+		})
+	}
+	requesting.Wait()
+	return ends
 }

@@ -134,30 +134,17 @@ func (s *survey) readTieredEnds(ctx context.Context, all []*Partition) (partitio
 // readUploads compares each partition with its uploads, or sets its RemoteLogErr. A partition without a leader gets
 // Leaderless.UploadedEnd or Leaderless.UploadsErr.
 func (s *survey) readUploads(ctx context.Context, partitions []*Partition) {
-	fail := func(p *Partition, err error) {
-		if ctx.Err() != nil {
-			err = ErrOutOfTime
-		}
-		if p.Leader < 0 {
-			p.Leaderless.UploadsErr = err
-		} else {
-			p.RemoteLogErr = err
-		}
-	}
-	topic, err := remotemetadata.Describe(ctx, s.cluster)
-	if err != nil {
-		for _, p := range partitions {
-			fail(p, err)
-		}
-		return
-	}
-
 	var wanted []remotemetadata.Wanted
 	for _, p := range partitions {
 		done := func(segments *tiered.Segments, err error) {
+			if err != nil && ctx.Err() != nil {
+				err = ErrOutOfTime
+			}
 			switch {
+			case err != nil && p.Leader < 0:
+				p.Leaderless.UploadsErr = err
 			case err != nil:
-				fail(p, err)
+				p.RemoteLogErr = err
 			case p.Leader < 0:
 				p.Leaderless.UploadedEnd = uploadedEnd(segments.Uploads(p.TopicID, p.Partition))
 				p.Leaderless.hasUploads = true
@@ -179,5 +166,5 @@ func (s *survey) readUploads(ctx context.Context, partitions []*Partition) {
 		Parallel: maxReaders, MaxSegments: maxSegments, AllowsLostHead: true,
 		OnProgress: func(read, total int) { s.opts.OnProgress(Progress{ReadingMetadata, read, total}) },
 	}
-	reader.Read(ctx, topic, wanted)
+	reader.DescribeAndRead(ctx, wanted)
 }

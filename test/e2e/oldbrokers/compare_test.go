@@ -17,11 +17,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/cache/tiered"
 	"tiergate/codec"
 	"tiergate/loadtest/rig/kafka"
 	"tiergate/test/kit/logstates"
 	"tiergate/test/kit/stand"
 	"tiergate/upstream"
+	"tiergate/upstream/remotemetadata"
 )
 
 var versions = flag.String("versions", "", "versions of Kafka, comma-separated, instead of those that a test has by default")
@@ -278,7 +280,7 @@ func (b *bench) difference(ctx context.Context, conn, through *kafka.Conn, m log
 	if err == nil && tiered.Offset == want {
 		return "", noCause
 	}
-	got, derivedErr := derive(ctx, conn, b.reader, m.Topic, upstream.TopicPartition{TopicID: m.TopicID, Partition: m.Partition})
+	got, derivedErr := derive(ctx, conn, b.reader, m.Topic, remotemetadata.ID{Topic: m.TopicID, Partition: m.Partition})
 	text = fmt.Sprintf("%s-%d: -5 through tiergate is %+v (%v), derived %+v (%v), the broker has %d", m.Topic, m.Partition, tiered, err, got, derivedErr, want)
 	if err != nil || derivedErr != nil || tiered.Offset != got.offset {
 		return text, noCause

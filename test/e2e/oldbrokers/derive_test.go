@@ -15,6 +15,7 @@ import (
 	"tiergate/loadtest/rig/kafka"
 	"tiergate/test/kit/stand"
 	"tiergate/upstream"
+	"tiergate/upstream/remotemetadata"
 )
 
 // derived is a highest tiered offset, or -1.
@@ -27,7 +28,7 @@ type derived struct {
 
 // derive returns the highest tiered offset of a partition of a tiered topic, from what the
 // reader knows and from requests to the leader, one at a time.
-func derive(ctx context.Context, conn *kafka.Conn, reader *upstream.Cluster, topic string, p upstream.TopicPartition) (derived, error) {
+func derive(ctx context.Context, conn *kafka.Conn, reader *upstream.Cluster, topic string, p remotemetadata.ID) (derived, error) {
 	start, err := listOffset(ctx, conn, topic, p.Partition, codec.EarliestTimestamp)
 	if err != nil {
 		return derived{}, err
@@ -36,10 +37,10 @@ func derive(ctx context.Context, conn *kafka.Conn, reader *upstream.Cluster, top
 	if err != nil {
 		return derived{}, err
 	}
-	if err := reader.AwaitTiered(ctx, []upstream.TopicPartition{p}); err != nil {
-		return derived{}, fmt.Errorf("%w; %w", err, reader.TieredOffsetsReady())
+	if err := reader.Tiered.Await(ctx, []remotemetadata.ID{p}); err != nil {
+		return derived{}, fmt.Errorf("%w; %w", err, reader.Tiered.Ready())
 	}
-	highest, known := reader.HighestTiered(p)
+	highest, known := reader.Tiered.Highest(p)
 	if !known || highest.Cut {
 		return derived{}, fmt.Errorf("%s-%d is not known", topic, p.Partition)
 	}

@@ -13,7 +13,7 @@ import (
 	"tiergate/loadtest/rig/kafka"
 	"tiergate/test/kit/logstates"
 	"tiergate/test/kit/stand"
-	"tiergate/upstream"
+	"tiergate/upstream/remotemetadata"
 )
 
 // live are versions whose brokers have -5, or -6 too.
@@ -53,7 +53,7 @@ func (b *bench) compareLive(t *testing.T, ctx context.Context, logs []logstates.
 	for _, l := range logs {
 		tier := int64(-1)
 		if l.Tiered() { // as the proxy requests the status first
-			d, err := derive(ctx, conn, b.reader, l.Topic, upstream.TopicPartition{TopicID: b.idOf(t, ctx, l.Topic)})
+			d, err := derive(ctx, conn, b.reader, l.Topic, remotemetadata.ID{Topic: b.idOf(t, ctx, l.Topic)})
 			must(t, err)
 			tier = d.offset
 		}

@@ -127,7 +127,7 @@ func probeBrokers(ctx context.Context, cfg *config.Config, of *clusters.Cluster)
 		found.probeRestore(ctx, of)
 	}
 	if found.readsMetadataTopic() {
-		found.tiered = of.Brokers.CheckTieredOffsets(ctx)
+		found.tiered = of.Brokers.Tiered.Check(ctx, of.Brokers.Nodes())
 	}
 	if found.computes() && !found.configs.limited {
 		found.configs.list(ctx, of) // An ACL may deny single topics.
@@ -150,7 +150,7 @@ func Capabilities(ctx context.Context, cfg *config.Config, of *clusters.Cluster)
 			}
 		}
 	}
-	found.tiered = of.Brokers.TieredOffsetsFaults()
+	found.tiered = of.Brokers.Tiered.Faults()
 	if found.computes() {
 		found.configs = probeConfigs(ctx, of)
 	}

@@ -153,8 +153,9 @@ func newMonitor(of config.NamedCluster, to *upstream.Cluster, log *slog.Logger, 
 	if err != nil {
 		return nil, err
 	}
+	uploads := UploadsOf(of.EarliestPendingUpload, func() *upstream.Cluster { return to })
 	return monitor.New(monitor.Options{
-		Topics: texts(of.Monitor.Topics), ExcludeTopics: texts(of.Monitor.ExcludeTopics), Uploads: UploadsOf(of.EarliestPendingUpload, to),
+		Topics: texts(of.Monitor.Topics), ExcludeTopics: texts(of.Monitor.ExcludeTopics), Uploads: uploads,
 		Client: client, Interval: time.Duration(of.Monitor.Interval), MaxPartitions: of.Monitor.MaxPartitions,
 		OverdueAfter: time.Duration(of.Monitor.OverdueAfter), FetchBudget: int64(of.Monitor.FetchBudget),
 		ByTopic: of.Monitor.Series == config.SeriesTopic, RemoteStorage: to, Logger: log, Registerer: metrics,

@@ -87,7 +87,7 @@ func (c *Current) Replace(ctx context.Context, cfg *config.Config, apply func(*S
 	if err == nil {
 		next.AwaitUploads(ctx, func(c *Cluster) bool {
 			before := old.before(c.NamedCluster)
-			return before != nil && before.Brokers.TieredOffsetsKnown()
+			return before != nil && before.Brokers.Tiered.Known()
 		})
 		err = apply(next)
 	}

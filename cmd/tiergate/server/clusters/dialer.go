@@ -10,7 +10,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/cache/tiered"
 	"tiergate/codec"
 	"tiergate/proxy"
 	"tiergate/rewrite"
@@ -32,13 +31,7 @@ func (d *dialer) cluster() *Cluster {
 
 func (d *dialer) brokers() *upstream.Cluster { return d.cluster().Brokers }
 
-func (d *dialer) Uploads(mode rewrite.PendingUpload) proxy.Uploads { return UploadsOf(mode, d) }
-
-func (d *dialer) TieredOffsetsKnown() bool { return d.brokers().TieredOffsetsKnown() }
-
-func (d *dialer) TieredOffsetsNeeded() bool { return d.brokers().TieredOffsetsNeeded() }
-
-func (d *dialer) NeedTieredOffsets(ctx context.Context) { d.brokers().NeedTieredOffsets(ctx) }
+func (d *dialer) Uploads(mode rewrite.PendingUpload) proxy.Uploads { return UploadsOf(mode, d.brokers) }
 
 func (d *dialer) DialBootstrap(ctx context.Context) (net.Conn, error) {
 	return d.brokers().DialBootstrap(ctx)
@@ -73,16 +66,6 @@ func (d *dialer) ResolveRemoteStorage(ctx context.Context, topics []string) map[
 }
 
 func (d *dialer) ObserveRemoteStorage(topics []string) { d.brokers().ObserveRemoteStorage(topics) }
-
-func (d *dialer) HighestTiered(p upstream.TopicPartition) (tiered.Highest, bool) {
-	return d.brokers().HighestTiered(p)
-}
-
-func (d *dialer) AwaitTiered(ctx context.Context, partitions []upstream.TopicPartition) error {
-	return d.brokers().AwaitTiered(ctx, partitions)
-}
-
-func (d *dialer) TieredOffsetsReady() error { return d.brokers().TieredOffsetsReady() }
 
 // Package proxy finds these methods at run time, so the compiler checks them here.
 var (

@@ -22,6 +22,7 @@ import (
 	"tiergate/internal/output"
 	"tiergate/proxy"
 	"tiergate/upstream"
+	"tiergate/upstream/remotemetadata"
 )
 
 // reachableTime bounds how long a reload or an upgrade waits for a broker list, and for __remote_log_metadata.
@@ -227,12 +228,12 @@ func (s *Set) AwaitBrokers(ctx context.Context) {
 func (s *Set) AwaitUploads(ctx context.Context, known func(*Cluster) bool) {
 	for _, c := range s.Clusters {
 		if known(c) {
-			c.Brokers.NeedTieredOffsets(ctx)
+			c.Brokers.Tiered.Need(ctx)
 		}
 	}
 	s.awaitNone(ctx, reachableTime, func(c *Cluster) bool {
-		brokers := c.Brokers
-		return brokers.TieredOffsetsNeeded() && !brokers.TieredOffsetsKnown() && !upstream.IsUnreadable(brokers.TieredOffsetsReady())
+		follower := c.Brokers.Tiered
+		return follower.Needed() && !follower.Known() && !remotemetadata.IsUnreadable(follower.Ready())
 	})
 }
 

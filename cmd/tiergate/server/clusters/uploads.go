@@ -14,44 +14,50 @@ import (
 	"tiergate/rewrite"
 	"tiergate/rewrite/pendingupload"
 	"tiergate/upstream"
+	"tiergate/upstream/remotemetadata"
 )
 
 // currentUploadsTimeout is how long a -6 request waits for the reader of the metadata topic
 // if the reader is behind. A reader usually lags by milliseconds.
 const currentUploadsTimeout = time.Second
 
-// tieredOffsets is the part of upstream.Cluster that uploads uses.
+// tieredOffsets is the part of remotemetadata.Follower that uploads uses.
 type tieredOffsets interface {
-	ResolveRemoteStorage(ctx context.Context, topics []string) map[string]codec.RemoteStorage
-	HighestTiered(p upstream.TopicPartition) (tiered.Highest, bool)
-	AwaitTiered(ctx context.Context, partitions []upstream.TopicPartition) error
-	TieredOffsetsReady() error
-	TieredOffsetsKnown() bool
-	TieredOffsetsNeeded() bool
-	NeedTieredOffsets(ctx context.Context)
+	Highest(p remotemetadata.ID) (tiered.Highest, bool)
+	Await(ctx context.Context, partitions []remotemetadata.ID) error
+	Ready() error
+	Known() bool
+	Needed() bool
+	Need(ctx context.Context)
 }
 
 // uploads implements proxy.Uploads with a cluster's metadata topic.
-type uploads struct{ of tieredOffsets }
+type uploads struct {
+	storage func(ctx context.Context, topics []string) map[string]codec.RemoteStorage
+	of      func() tieredOffsets
+}
 
-// UploadsOf returns the uploads of a cluster, or nil if its mode is PendingUploadOff.
-func UploadsOf(mode rewrite.PendingUpload, to tieredOffsets) proxy.Uploads {
+// UploadsOf returns the uploads of a cluster, or nil if its mode is PendingUploadOff. A reload may change what current returns.
+func UploadsOf(mode rewrite.PendingUpload, current func() *upstream.Cluster) proxy.Uploads {
 	if mode == rewrite.PendingUploadOff {
 		return nil
 	}
-	return uploads{to}
+	storage := func(ctx context.Context, topics []string) map[string]codec.RemoteStorage {
+		return current().ResolveRemoteStorage(ctx, topics)
+	}
+	return uploads{storage, func() tieredOffsets { return current().Tiered }}
 }
 
 // UploadsReady is false while the metadata topic is needed, and has never been read. It ignores later outages.
-func (u uploads) UploadsReady() bool { return !u.of.TieredOffsetsNeeded() || u.of.TieredOffsetsKnown() }
+func (u uploads) UploadsReady() bool { return !u.of().Needed() || u.of().Known() }
 
 // ResolveUploads returns the uploaded offsets of partitions.
 func (u uploads) ResolveUploads(ctx context.Context, of []pendingupload.Partition) []pendingupload.Uploaded {
-	storage := u.of.ResolveRemoteStorage(ctx, topicsOf(of))
+	storage := u.storage(ctx, topicsOf(of))
 	if slices.ContainsFunc(of, func(p pendingupload.Partition) bool { return storage[p.Topic] == codec.RemoteStorageEnabled }) {
-		u.of.NeedTieredOffsets(ctx)
+		u.of().Need(ctx)
 	}
-	readyBefore := u.of.TieredOffsetsReady() == nil
+	readyBefore := u.of().Ready() == nil
 	known := make([]pendingupload.Uploaded, len(of))
 	for i, p := range of {
 		known[i] = u.uploaded(p, storage, readyBefore)
@@ -62,16 +68,16 @@ func (u uploads) ResolveUploads(ctx context.Context, of []pendingupload.Partitio
 // ResolveCurrentUploads waits until the reader has caught up. After the timeout all partitions
 // are unavailable.
 func (u uploads) ResolveCurrentUploads(ctx context.Context, of []pendingupload.Partition) []pendingupload.Uploaded {
-	if !u.of.TieredOffsetsNeeded() {
+	if !u.of().Needed() {
 		return u.ResolveUploads(ctx, of) // No topic was tiered, so no reader is behind.
 	}
 	waiting, cancel := context.WithTimeout(ctx, currentUploadsTimeout)
 	defer cancel()
-	partitions := make([]upstream.TopicPartition, len(of))
+	partitions := make([]remotemetadata.ID, len(of))
 	for i, p := range of {
-		partitions[i] = upstream.TopicPartition{TopicID: p.TopicID, Partition: p.Partition}
+		partitions[i] = remotemetadata.ID{Topic: p.TopicID, Partition: p.Partition}
 	}
-	if err := u.of.AwaitTiered(waiting, partitions); err != nil {
+	if err := u.of().Await(waiting, partitions); err != nil {
 		return slices.Repeat([]pendingupload.Uploaded{{Unavailable: true}}, len(of))
 	}
 	return u.ResolveUploads(ctx, of)
@@ -87,10 +93,10 @@ func (u uploads) uploaded(p pendingupload.Partition, storage map[string]codec.Re
 			UnknownRemoteStorage: status == codec.RemoteStorageUnknown,
 		}
 	}
-	highest, known := u.of.HighestTiered(upstream.TopicPartition{TopicID: p.TopicID, Partition: p.Partition})
+	highest, known := u.of().Highest(remotemetadata.ID{Topic: p.TopicID, Partition: p.Partition})
 	if !known {
-		err := u.of.TieredOffsetsReady()
-		return pendingupload.Uploaded{Unavailable: (!readyBefore || err != nil) && !upstream.IsUnreadable(err)}
+		err := u.of().Ready()
+		return pendingupload.Uploaded{Unavailable: (!readyBefore || err != nil) && !remotemetadata.IsUnreadable(err)}
 	}
 	result := pendingupload.Uploaded{Known: true, Cut: highest.Cut, Epochs: make([]pendingupload.EpochOffset, len(highest.Epochs))}
 	for i, e := range highest.Epochs {

@@ -17,14 +17,15 @@ import (
 	"tiergate/rewrite"
 	"tiergate/rewrite/pendingupload"
 	"tiergate/upstream"
+	"tiergate/upstream/remotemetadata"
 )
 
 // reader is a cluster whose metadata topic is read, or cannot be read.
 type reader struct {
 	storage map[string]codec.RemoteStorage
-	highest map[upstream.TopicPartition]tiered.Highest
+	highest map[remotemetadata.ID]tiered.Highest
 	err     error
-	awaited []upstream.TopicPartition
+	awaited []remotemetadata.ID
 	topics  []string
 	needed  bool
 }
@@ -34,23 +35,23 @@ func (r *reader) ResolveRemoteStorage(_ context.Context, topics []string) map[st
 	return r.storage
 }
 
-func (r *reader) HighestTiered(p upstream.TopicPartition) (tiered.Highest, bool) {
+func (r *reader) Highest(p remotemetadata.ID) (tiered.Highest, bool) {
 	h, ok := r.highest[p]
 	return h, ok
 }
 
-func (r *reader) AwaitTiered(_ context.Context, partitions []upstream.TopicPartition) error {
+func (r *reader) Await(_ context.Context, partitions []remotemetadata.ID) error {
 	r.awaited = partitions
 	return r.err
 }
 
-func (r *reader) TieredOffsetsReady() error { return r.err }
+func (r *reader) Ready() error { return r.err }
 
-func (r *reader) TieredOffsetsKnown() bool { return r.err == nil }
+func (r *reader) Known() bool { return r.err == nil }
 
-func (r *reader) TieredOffsetsNeeded() bool { return r.needed }
+func (r *reader) Needed() bool { return r.needed }
 
-func (r *reader) NeedTieredOffsets(context.Context) { r.needed = true }
+func (r *reader) Need(context.Context) { r.needed = true }
 
 // describe returns a word for each result, and the epochs of a known one.
 func describe(all []pendingupload.Uploaded) string {
@@ -79,12 +80,12 @@ func TestUploads(t *testing.T) {
 		storage: map[string]codec.RemoteStorage{
 			"tiered": codec.RemoteStorageEnabled, "local": codec.RemoteStorageDisabled, "unknown": codec.RemoteStorageUnknown,
 		},
-		highest: map[upstream.TopicPartition]tiered.Highest{
-			{TopicID: id, Partition: 0}: {Epochs: []tiered.EpochOffset{{Epoch: 3, Offset: 30}, {Epoch: 1, Offset: 10}}, Cut: true},
-			{TopicID: id, Partition: 1}: {},
+		highest: map[remotemetadata.ID]tiered.Highest{
+			{Topic: id, Partition: 0}: {Epochs: []tiered.EpochOffset{{Epoch: 3, Offset: 30}, {Epoch: 1, Offset: 10}}, Cut: true},
+			{Topic: id, Partition: 1}: {},
 		},
 	}
-	u := uploads{of}
+	u := uploads{of.ResolveRemoteStorage, func() tieredOffsets { return of }}
 	all := []pendingupload.Partition{part("tiered", 0), part("tiered", 1), part("tiered", 2), part("local", 0), part("unknown", 0), part("unavailable", 0)}
 	const want = "[{3 30} {1 10}] true; [] false; unknown; [] false; unknown status; unavailable"
 	if got := describe(u.ResolveUploads(t.Context(), all)); got != want {
@@ -108,24 +109,24 @@ func TestUploads(t *testing.T) {
 // The reader may come to the end of the topic while a request is processed.
 func TestUploadsThatBecomeReadyMeanwhileAreUnavailable(t *testing.T) {
 	of := &becomesReady{reader{storage: map[string]codec.RemoteStorage{"t": codec.RemoteStorageEnabled}, err: errors.New("not read")}}
-	got := uploads{of}.ResolveUploads(t.Context(), []pendingupload.Partition{{Topic: "t"}})
+	got := uploads{of.ResolveRemoteStorage, func() tieredOffsets { return of }}.ResolveUploads(t.Context(), []pendingupload.Partition{{Topic: "t"}})
 	if describe(got) != "unavailable" {
 		t.Errorf("got %v, want unavailable", got)
 	}
 }
 
-// becomesReady has read the topic right after the first call of HighestTiered.
+// becomesReady has read the topic right after the first call of Highest.
 type becomesReady struct{ reader }
 
-func (r *becomesReady) HighestTiered(upstream.TopicPartition) (tiered.Highest, bool) {
+func (r *becomesReady) Highest(remotemetadata.ID) (tiered.Highest, bool) {
 	r.err = nil
 	return tiered.Highest{}, false
 }
 
 // Only a tiered topic makes tiergate read the metadata topic. If that is hopeless, clients are not told to retry.
 func TestUploadsAreReadOnDemand(t *testing.T) {
-	of := &reader{storage: map[string]codec.RemoteStorage{"tiered": codec.RemoteStorageEnabled, "local": codec.RemoteStorageDisabled}, err: upstream.UnreadableError{}}
-	u, local := uploads{of}, []pendingupload.Partition{{Topic: "local"}}
+	of := &reader{storage: map[string]codec.RemoteStorage{"tiered": codec.RemoteStorageEnabled, "local": codec.RemoteStorageDisabled}, err: remotemetadata.UnreadableError{}}
+	u, local := uploads{of.ResolveRemoteStorage, func() tieredOffsets { return of }}, []pendingupload.Partition{{Topic: "local"}}
 	if got := describe(append(u.ResolveUploads(t.Context(), local), u.ResolveCurrentUploads(t.Context(), local)...)); got != "[] false; [] false" || of.needed || !u.UploadsReady() {
 		t.Errorf("without a tiered topic: %s, needed %t, ready %t", got, of.needed, u.UploadsReady())
 	}
@@ -142,7 +143,7 @@ func TestWhenTheMetadataTopicIsRead(t *testing.T) {
 		of := config.NamedCluster{
 			EarliestPendingUpload: mode,
 		}
-		if got := UploadsOf(of.EarliestPendingUpload, &reader{}); (got != nil) != (want != upstream.TieredOffsetsOff) {
+		if got := UploadsOf(of.EarliestPendingUpload, nil); (got != nil) != (want != upstream.TieredOffsetsOff) {
 			t.Errorf("%s: %v", mode, got)
 		}
 		if got := upstreamOptions(&config.Config{}, of, "", nil, nil).TieredOffsets; got != want {

@@ -241,7 +241,7 @@ func (g *Gateway) upgrade(ctx context.Context, admin net.Listener) error {
 	var known []handover.Cluster
 	for i, err := range s.List(ctx, func(*clusters.Cluster) bool { return true }) {
 		known = append(known,
-			handover.Cluster{Name: string(s.Clusters[i].Name), Listed: err == nil, UploadsKnown: s.Clusters[i].Brokers.TieredOffsetsKnown()})
+			handover.Cluster{Name: string(s.Clusters[i].Name), Listed: err == nil, UploadsKnown: s.Clusters[i].Brokers.Tiered.Known()})
 	}
 	pid, err := handover.StartSuccessor(ctx, s.Config.Admin.Address.String(), g.opts.NodePorts, known,
 		append([]net.Listener{admin}, g.server.Listeners()...), saveState(s))

@@ -1,7 +1,7 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-package upstream
+package remotemetadata_test
 
 import (
 	"context"
@@ -17,6 +17,8 @@ import (
 	"tiergate/codec"
 	"tiergate/loadtest/rig/tierlog"
 	"tiergate/test/kit/reserved"
+	"tiergate/upstream"
+	"tiergate/upstream/remotemetadata"
 )
 
 // BenchmarkReadMetadataTopic reads 500,000 records, those of 250,000 segments of 2,500
@@ -31,7 +33,7 @@ func BenchmarkReadMetadataTopic(b *testing.B) {
 	fillMetadataTopic(b, cluster, segments, partitions)
 	var before, after runtime.MemStats
 	for b.Loop() {
-		c, err := New(Options{BootstrapServers: cluster.ListenAddrs(), TieredOffsets: TieredOffsetsFromMetadataTopic})
+		c, err := upstream.New(upstream.Options{BootstrapServers: cluster.ListenAddrs(), TieredOffsets: upstream.TieredOffsetsFromMetadataTopic})
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -40,14 +42,14 @@ func BenchmarkReadMetadataTopic(b *testing.B) {
 		began := time.Now()
 		ctx, cancel := context.WithTimeout(b.Context(), time.Minute)
 		c.Start(ctx)
-		if err := c.AwaitTiered(ctx, []TopicPartition{{}}); err != nil {
+		if err := c.Tiered.Await(ctx, []remotemetadata.ID{{}}); err != nil {
 			b.Fatal(err)
 		}
-		for c.TieredOffsetsReady() != nil && ctx.Err() == nil {
+		for c.Tiered.Ready() != nil && ctx.Err() == nil {
 			runtime.Gosched()
 		}
 		b.ReportMetric(2*segments/time.Since(began).Seconds(), "records/s")
-		index := c.tieredReader.index
+		index := c.Tiered.Index()
 		c.Close()
 		runtime.GC()
 		runtime.ReadMemStats(&after)

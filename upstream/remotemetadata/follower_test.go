@@ -1,7 +1,7 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-package upstream
+package remotemetadata_test
 
 import (
 	"context"
@@ -9,10 +9,8 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -28,6 +26,8 @@ import (
 	"tiergate/loadtest/rig/tierlog"
 	"tiergate/test/kit/bounded"
 	"tiergate/test/kit/reserved"
+	"tiergate/upstream"
+	"tiergate/upstream/remotemetadata"
 )
 
 const metadataPartitions = 3
@@ -78,12 +78,12 @@ func uploaded(topic byte, end int64) tierlog.RemoteSegment {
 	}
 }
 
-func of(topic byte) TopicPartition { return TopicPartition{TopicID: tiered.UUID{topic}} }
+func of(topic byte) remotemetadata.ID { return remotemetadata.ID{Topic: tiered.UUID{topic}} }
 
 // reader is a cluster that reads tiered offsets.
-func (m *metadataLog) reader(t *testing.T, opts Options) *Cluster {
+func (m *metadataLog) reader(t *testing.T, opts upstream.Options) *upstream.Cluster {
 	t.Helper()
-	opts.BootstrapServers, opts.TieredOffsets = m.ListenAddrs(), TieredOffsetsFromMetadataTopic
+	opts.BootstrapServers, opts.TieredOffsets = m.ListenAddrs(), upstream.TieredOffsetsFromMetadataTopic
 	c := newTestCluster(t, opts, time.Now)
 	c.Start(t.Context())
 	return c
@@ -91,16 +91,16 @@ func (m *metadataLog) reader(t *testing.T, opts Options) *Cluster {
 
 // shown waits for all that is written, and returns what is known then: "unknown", or the
 // offsets of the epochs, newest first.
-func shown(t *testing.T, c *Cluster, topic byte) string {
+func shown(t *testing.T, c *upstream.Cluster, topic byte) string {
 	t.Helper()
-	if err := c.AwaitTiered(testContext(t), []TopicPartition{of(topic)}); err != nil {
-		t.Fatalf("topic %d: %v; %v", topic, err, c.TieredOffsetsReady())
+	if err := c.Tiered.Await(testContext(t), []remotemetadata.ID{of(topic)}); err != nil {
+		t.Fatalf("topic %d: %v; %v", topic, err, c.Tiered.Ready())
 	}
 	return now(c, topic)
 }
 
-func now(c *Cluster, topic byte) string {
-	h, known := c.HighestTiered(of(topic))
+func now(c *upstream.Cluster, topic byte) string {
+	h, known := c.Tiered.Highest(of(topic))
 	if !known {
 		return "unknown"
 	}
@@ -113,7 +113,7 @@ func TestTieredOffsetsAreReadAndFollowed(t *testing.T) {
 		m.write(t, uploaded(topic, 100+int64(topic)), tierlog.CopySegmentStarted, tierlog.CopySegmentFinished)
 	}
 	registry, log := prometheus.NewRegistry(), &logged{}
-	c := m.reader(t, Options{Registerer: registry, Logger: log.logger()})
+	c := m.reader(t, upstream.Options{Registerer: registry, Logger: log.logger()})
 	for topic := byte(1); topic <= 20; topic++ {
 		if got, want := shown(t, c, topic), fmt.Sprintf("0 %d", 100+int(topic)); got != want {
 			t.Errorf("topic %d: got %q, want %q", topic, got, want)
@@ -122,7 +122,7 @@ func TestTieredOffsetsAreReadAndFollowed(t *testing.T) {
 	if got := shown(t, c, 21); got != "" {
 		t.Errorf("a topic without records: got %q, want nothing", got)
 	}
-	eventually(t, "readiness", func() bool { return c.TieredOffsetsReady() == nil })
+	eventually(t, "readiness", func() bool { return c.Tiered.Ready() == nil })
 	// What is written from now on is there as soon as it is waited for.
 	for end := int64(200); end < 230; end++ {
 		m.write(t, uploaded(7, end), tierlog.CopySegmentStarted, tierlog.CopySegmentFinished)
@@ -152,9 +152,9 @@ func TestTieredOffsetsAreReadAndFollowed(t *testing.T) {
 }
 
 func TestTieredOffsetsOfAClusterThatDoesNotReadThem(t *testing.T) {
-	c := newTestCluster(t, Options{BootstrapServers: []string{refusing(t)}}, time.Now)
-	_, known := c.HighestTiered(of(1))
-	if known || c.TieredOffsetsReady() == nil || c.AwaitTiered(t.Context(), nil) == nil {
+	c := newTestCluster(t, upstream.Options{BootstrapServers: []string{reserved.Address(t)}}, time.Now)
+	_, known := c.Tiered.Highest(of(1))
+	if known || c.Tiered.Ready() == nil || c.Tiered.Await(t.Context(), nil) == nil {
 		t.Error("tiered offsets are known without being read")
 	}
 }
@@ -163,17 +163,17 @@ func TestTieredOffsetsWithoutTheTopicOrTheRightToReadIt(t *testing.T) {
 	t.Parallel()
 	m := newMetadataLog(t)
 	log := &logged{}
-	c := m.reader(t, Options{Logger: log.logger()})
+	c := m.reader(t, upstream.Options{Logger: log.logger()})
 	eventually(t, "the reason", func() bool {
-		err := c.TieredOffsetsReady()
-		return IsUnreadable(err) && strings.Contains(err.Error(), "there is no topic __remote_log_metadata: tiered storage is off")
+		err := c.Tiered.Ready()
+		return remotemetadata.IsUnreadable(err) && strings.Contains(err.Error(), "there is no topic __remote_log_metadata: tiered storage is off")
 	})
 	if got := now(c, 1); got != "unknown" {
 		t.Errorf("got %q, want unknown", got)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := c.AwaitTiered(ctx, []TopicPartition{of(1)}); !errors.Is(err, context.Canceled) {
+	if err := c.Tiered.Await(ctx, []remotemetadata.ID{of(1)}); !errors.Is(err, context.Canceled) {
 		t.Errorf("await: %v, want that its context ended", err)
 	}
 	// The topic appears; then the right to read it is withdrawn, and granted again.
@@ -224,13 +224,13 @@ func TestMissingRightToReadAnEmptyTopicIsLoggedOnce(t *testing.T) {
 		return deniedFetch(req), nil, !granted.Load()
 	})
 	log := &logged{}
-	c := m.reader(t, Options{Logger: slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))})
+	c := m.reader(t, upstream.Options{Logger: slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))})
 	eventually(t, "three readings", func() bool { return len(log.lines("reader of tiered offsets ended")) >= 3 })
 	if known, denied := log.lines("tiered offsets are known"), log.lines("cannot be read"); len(known) > 1 || len(denied) != 1 {
 		t.Errorf("the log has %q and %q, want each at most once", known, denied)
 	}
 	granted.Store(true)
-	eventually(t, "the offsets", func() bool { return c.TieredOffsetsReady() == nil })
+	eventually(t, "the offsets", func() bool { return c.Tiered.Ready() == nil })
 }
 
 func TestTieredOffsetsOfATopicThatIsCreatedAnew(t *testing.T) {
@@ -238,7 +238,7 @@ func TestTieredOffsetsOfATopicThatIsCreatedAnew(t *testing.T) {
 	m := newMetadataLog(t, withTopic())
 	m.write(t, uploaded(1, 9), tierlog.CopySegmentStarted, tierlog.CopySegmentFinished)
 	registry := prometheus.NewRegistry()
-	c := m.reader(t, Options{Registerer: registry})
+	c := m.reader(t, upstream.Options{Registerer: registry})
 	if got := shown(t, c, 1); got != "0 9" {
 		t.Fatalf("got %q, want 0 9", got)
 	}
@@ -263,8 +263,8 @@ func TestTieredOffsetsOfRecordsThatWereRemoved(t *testing.T) {
 		t.Fatal(err)
 	}
 	log := &logged{}
-	c := m.reader(t, Options{Logger: log.logger()})
-	eventually(t, "readiness: other partitions are known", func() bool { return c.TieredOffsetsReady() == nil })
+	c := m.reader(t, upstream.Options{Logger: log.logger()})
+	eventually(t, "readiness: other partitions are known", func() bool { return c.Tiered.Ready() == nil })
 	for topic := byte(1); topic < 10; topic++ {
 		want := ""
 		if tiered.MetadataPartition(tiered.UUID{topic}, 0, metadataPartitions) == home {
@@ -283,7 +283,7 @@ func TestTieredOffsetsAfterARecordThatCannotBeRead(t *testing.T) {
 	m := newMetadataLog(t, withTopic())
 	m.write(t, uploaded(1, 9), tierlog.CopySegmentStarted, tierlog.CopySegmentFinished)
 	log := &logged{}
-	c := m.reader(t, Options{Logger: log.logger()})
+	c := m.reader(t, upstream.Options{Logger: log.logger()})
 	if got := shown(t, c, 1); got != "0 9" {
 		t.Fatalf("got %q, want 0 9", got)
 	}
@@ -302,7 +302,7 @@ func TestTieredOffsetsGetTooOld(t *testing.T) {
 	m := newMetadataLog(t, withTopic())
 	m.write(t, uploaded(1, 9), tierlog.CopySegmentStarted, tierlog.CopySegmentFinished)
 	clock := newClock()
-	c := newTestCluster(t, Options{BootstrapServers: m.ListenAddrs(), TieredOffsets: TieredOffsetsFromMetadataTopic}, clock.now)
+	c := newTestCluster(t, upstream.Options{BootstrapServers: m.ListenAddrs(), TieredOffsets: upstream.TieredOffsetsFromMetadataTopic}, clock.now)
 	c.Start(t.Context())
 	if got := shown(t, c, 1); got != "0 9" {
 		t.Fatalf("got %q, want 0 9", got)
@@ -332,10 +332,10 @@ func TestTieredOffsetsGetTooOld(t *testing.T) {
 		clock.pass(time.Second)
 		return now(c, 1) == "unknown"
 	})
-	if err := c.TieredOffsetsReady(); err == nil || !strings.Contains(err.Error(), "was not seen for") {
+	if err := c.Tiered.Ready(); err == nil || !strings.Contains(err.Error(), "was not seen for") {
 		t.Errorf("ready: %v", err)
 	}
-	if !c.TieredOffsetsKnown() {
+	if !c.Tiered.Known() {
 		t.Error("clients that connect now would have no -6 for as long as they are connected")
 	}
 	close(responding)
@@ -373,13 +373,13 @@ func TestTieredOffsetsOfATopicThatLostItsLastRecords(t *testing.T) {
 		}
 		return resp, nil, true
 	})
-	c := m.reader(t, Options{})
+	c := m.reader(t, upstream.Options{})
 	eventually(t, "an end that is never reached", func() bool {
-		err := c.TieredOffsetsReady()
+		err := c.Tiered.Ready()
 		return err != nil && strings.HasSuffix(err.Error(), " of 5")
 	})
 	close(shown)
-	eventually(t, "readiness", func() bool { return c.TieredOffsetsReady() == nil })
+	eventually(t, "readiness", func() bool { return c.Tiered.Ready() == nil })
 	if got := now(c, 1); got != "0 9" {
 		t.Errorf("got %q, want 0 9", got)
 	}
@@ -388,7 +388,7 @@ func TestTieredOffsetsOfATopicThatLostItsLastRecords(t *testing.T) {
 func TestTieredOffsetsOverLeadersThatMoveAndConnectionsThatBreak(t *testing.T) {
 	m := newMetadataLog(t, withTopic())
 	registry := prometheus.NewRegistry()
-	c := m.reader(t, Options{Registerer: registry})
+	c := m.reader(t, upstream.Options{Registerer: registry})
 	for round := range int64(3) {
 		m.write(t, uploaded(1, 10+round), tierlog.CopySegmentStarted, tierlog.CopySegmentFinished)
 		if got, want := shown(t, c, 1), fmt.Sprintf("0 %d", 10+round); got != want {
@@ -413,11 +413,11 @@ func TestTieredOffsetsOverLeadersThatMoveAndConnectionsThatBreak(t *testing.T) {
 func TestCheckTieredOffsets(t *testing.T) {
 	check := func(m *metadataLog, want string) {
 		t.Helper()
-		c := newTestCluster(t, Options{BootstrapServers: m.ListenAddrs()}, time.Now)
+		c := newTestCluster(t, upstream.Options{BootstrapServers: m.ListenAddrs()}, time.Now)
 		if err := c.BrokerList(testContext(t)); err != nil {
 			t.Fatal(err)
 		}
-		if got := fmt.Sprint(c.CheckTieredOffsets(testContext(t))); got != want {
+		if got := fmt.Sprint(c.Tiered.Check(testContext(t), c.Nodes())); got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
 	}
@@ -477,7 +477,7 @@ func TestTieredOffsetsWhileOneLeaderIsDown(t *testing.T) {
 		topic++
 	}
 	m.write(t, uploaded(topic, 9), tierlog.CopySegmentStarted, tierlog.CopySegmentFinished)
-	c := m.reader(t, Options{})
+	c := m.reader(t, upstream.Options{})
 	if got := shown(t, c, topic); got != "0 9" {
 		t.Fatalf("got %q, want 0 9", got)
 	}
@@ -496,39 +496,6 @@ func TestTieredOffsetsWhileOneLeaderIsDown(t *testing.T) {
 	}
 }
 
-// While one partition of the topic lags, a call that waits for it sends a request every 20 ms, and
-// not one after each partition that was compared with its end.
-func TestAwaitTieredPausesBetweenRequests(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := &tieredReader{cluster: &Cluster{now: time.Now}, kick: make(chan struct{}, 1), progress: make(chan struct{})}
-		ctx, cancel := context.WithTimeout(t.Context(), 10*kickEvery-time.Millisecond)
-		defer cancel()
-		kicks := 0
-		var verifying sync.WaitGroup
-		verifying.Go(func() {
-			for {
-				select {
-				case <-r.kick:
-				case <-ctx.Done():
-					return
-				}
-				kicks++
-				r.mu.Lock()
-				close(r.progress)
-				r.progress = make(chan struct{})
-				r.mu.Unlock()
-			}
-		})
-		if err := r.await(ctx, nil); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("await ended with %v", err)
-		}
-		verifying.Wait()
-		if kicks != 10 {
-			t.Errorf("%d requests, want 10", kicks)
-		}
-	})
-}
-
 // The bootstrap address moves to another cluster before the reader begins.
 func TestTieredOffsetsAreThoseOfTheServedCluster(t *testing.T) {
 	old := kfake.MaxVersions(kversion.V3_8_0())
@@ -536,7 +503,7 @@ func TestTieredOffsetsAreThoseOfTheServedCluster(t *testing.T) {
 	first.write(t, uploaded(1, 100), tierlog.CopySegmentStarted, tierlog.CopySegmentFinished)
 	var broker atomic.Pointer[string]
 	broker.Store(&first.ListenAddrs()[0])
-	opts := Options{BootstrapServers: []string{balancer}, Own: leadsTo(&broker), TieredOffsets: TieredOffsetsFromMetadataTopic}
+	opts := upstream.Options{BootstrapServers: []string{balancer}, Own: leadsTo(&broker), TieredOffsets: upstream.TieredOffsetsFromMetadataTopic}
 	c := newTestCluster(t, opts, time.Now)
 	if err := c.BrokerList(testContext(t)); err != nil {
 		t.Fatal(err)
@@ -544,7 +511,7 @@ func TestTieredOffsetsAreThoseOfTheServedCluster(t *testing.T) {
 
 	broker.Store(&second.ListenAddrs()[0])
 	c.Start(t.Context())
-	eventually(t, "readiness", func() bool { return c.TieredOffsetsReady() == nil })
+	eventually(t, "readiness", func() bool { return c.Tiered.Ready() == nil })
 	if got := shown(t, c, 1); got != "0 100" {
 		t.Errorf("got %q, want the first cluster's upload", got)
 	}

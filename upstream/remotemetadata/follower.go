@@ -1,0 +1,275 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package remotemetadata
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/cache/tiered"
+	"tiergate/codec"
+	"tiergate/internal/program"
+	"tiergate/upstream/lookup"
+)
+
+const (
+	// freshFor is how long a comparison with the end of the topic stays valid, and therefore the greatest age of a Follower's
+	// results. Several comparisons in a row may fail before the results become unknown.
+	freshFor = 5 * time.Second
+	// kickEvery is the time between two extra comparisons that one call of Await asks for.
+	kickEvery = 20 * time.Millisecond
+	// firstReading is how long requests wait for a Follower after it has begun. That is enough for a million records, so the
+	// request that starts the Follower usually gets its offset. kcat waits for 5 s, and does not retry.
+	firstReading = 3 * time.Second
+	// The pause before a reading that has failed begins again doubles from minReread up to maxReread.
+	minReread, maxReread = time.Second, 30 * time.Second
+)
+
+// FollowerOptions connect a Follower to its cluster. All but Off and Limits must be set.
+type FollowerOptions struct {
+	// Off makes a Follower that never begins, and so knows nothing.
+	Off    bool
+	Limits tiered.Limits
+	Logger *slog.Logger
+	Now    func() time.Time
+
+	// NewClient returns a client for one reading. It logs in as the service client does, which has the id ClientID.
+	NewClient func(...kgo.Opt) (*kgo.Client, error)
+	ClientID  string
+	// Broker returns the service client's connection to a node, and RequestTimeout bounds a request on it.
+	Broker         func(node int) *kgo.Broker
+	RequestTimeout time.Duration
+	// Reachable reports whether the service client reaches the cluster. It needs up to Recovery to find brokers that have moved.
+	Reachable func() bool
+	Recovery  time.Duration
+	// CheckCluster returns an error if a response is from another cluster than the one that is served.
+	CheckCluster func(*kmsg.MetadataResponse) error
+	// Explain puts the error of a client into plain words. LoginFailure returns nil, unless a lasting fault of the login caused it.
+	Explain, LoginFailure func(error) error
+}
+
+// Follower keeps an index of the whole topic current. That gives the highest tiered offsets for brokers that lack timestamp -5.
+// It is safe for concurrent use, and is a prometheus.Collector.
+type Follower struct {
+	opts FollowerOptions
+	kick chan struct{} // one element: compare with the end of the topic now
+
+	// begin closes needed, and returns the time of its first call. settle closes settled when the topic has been read, or has
+	// turned out to be unreadable.
+	needed, settled chan struct{}
+	begin           func() time.Time
+	settle          func()
+
+	connects, restarts prometheus.Counter
+
+	mu       sync.RWMutex
+	index    *tiered.Index // nil: nothing is read
+	sources  []sourceEnd
+	progress chan struct{} // closed, and another made, when a source was verified
+	complete bool          // the end of every source has been seen since the reading began
+	known    bool          // that was so once, in this reading or an earlier one
+	failed   error         // why the last reading ended
+	logged   string        // the last failure that was logged; empty after a complete reading
+	earlier  tiered.Counts // the totals of the readings that have ended
+}
+
+// sourceEnd is what is known of the end of one partition of the topic.
+type sourceEnd struct {
+	end       int64     // as the broker gave it last
+	target    int64     // an end that the reader has yet to reach
+	requested time.Time // before target was requested; zero: no target
+	fresh     time.Time // everything that was there at this time is in the index; zero: not yet
+}
+
+func (s sourceEnd) isFresh(now time.Time) bool {
+	return !s.fresh.IsZero() && now.Sub(s.fresh) <= freshFor
+}
+
+// NewFollower returns a Follower that reads nothing until Run is running and Begin or Need has been called.
+func NewFollower(opts FollowerOptions) *Follower {
+	f := &Follower{
+		opts: opts, kick: make(chan struct{}, 1), progress: make(chan struct{}), needed: make(chan struct{}), settled: make(chan struct{}),
+		connects: newCounter("reader_connects_total", "Connections that the reader of "+codec.RemoteLogMetadata+" opened."),
+		restarts: newCounter("reader_restarts_total", "Times that "+codec.RemoteLogMetadata+" was read again from its start."),
+		failed:   errors.New("the topic " + codec.RemoteLogMetadata + " has not been read yet"),
+	}
+	f.settle = sync.OnceFunc(func() { close(f.settled) })
+	f.begin = sync.OnceValue(func() time.Time {
+		close(f.needed)
+		return time.Now()
+	})
+	return f
+}
+
+// Begin makes the Follower begin, unless it has. It never blocks.
+func (f *Follower) Begin() { f.begin() }
+
+// Need is Begin, but in the Follower's first 3 s it also waits for the first result, or until ctx ends.
+func (f *Follower) Need(ctx context.Context) {
+	if f.opts.Off || isClosed(f.settled) {
+		return
+	}
+	ctx, cancel := context.WithDeadline(ctx, f.begin().Add(firstReading))
+	defer cancel()
+	select {
+	case <-f.settled:
+	case <-ctx.Done():
+	}
+}
+
+// Needed reports whether the Follower has been told to begin. It never blocks.
+func (f *Follower) Needed() bool { return isClosed(f.needed) }
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+// Run reads the topic from when it is needed until ctx ends. After a failure it begins again from the start of the topic.
+func (f *Follower) Run(ctx context.Context) {
+	defer f.forget(errors.New("the reader of " + codec.RemoteLogMetadata + " has stopped")) // a closed Cluster may stay referenced
+	select {
+	case <-f.needed:
+	case <-ctx.Done():
+	}
+	retry := minReread
+	for ctx.Err() == nil {
+		began := f.opts.Now()
+		err := f.read(ctx)
+		if ctx.Err() != nil {
+			return
+		}
+		if f.ended(err) {
+			retry = minReread
+		}
+		f.opts.Logger.Debug("reader of tiered offsets ended", "error", err, "after", f.opts.Now().Sub(began))
+		_ = program.Sleep(ctx, lookup.Jitter(retry)) // The loop ends with ctx.
+		retry = min(2*retry, maxReread)
+	}
+}
+
+// forget drops the index, and reports whether the reading had come to the end of the topic.
+func (f *Follower) forget(why error) (complete bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.earlier = f.counts()
+	complete, f.complete = f.complete, false
+	f.index = nil
+	f.sources = nil
+	f.failed = why
+	return complete
+}
+
+// ended is forget for a reading that has failed.
+func (f *Follower) ended(err error) (complete bool) {
+	err = f.unreadable(err)
+	complete = f.forget(err)
+	result := "OFFSET_NOT_AVAILABLE"
+	if IsUnreadable(err) {
+		result = "UNKNOWN_SERVER_ERROR"
+		f.settle()
+	}
+	f.mu.Lock()
+	repeated := f.logged == err.Error()
+	f.logged = err.Error()
+	f.mu.Unlock()
+	f.restarts.Inc()
+	if !repeated {
+		f.opts.Logger.Warn("__remote_log_metadata cannot be read; trying again; "+
+			"meanwhile -5 and -6 for Kafka 3.6 to 3.8 return "+result, "error", err)
+	}
+	return complete
+}
+
+// Highest returns the highest tiered offset of each leader epoch of a partition, as the topic had them at most 5 s ago. known is
+// false if the topic has not been read yet, if its end has not been seen for 5 s, or if its records for this partition are
+// unreliable. The method never blocks, because event loops call it.
+func (f *Follower) Highest(p ID) (highest tiered.Highest, known bool) {
+	now := f.opts.Now()
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	if f.index == nil || !f.sourceOf(p).isFresh(now) {
+		return tiered.Highest{}, false
+	}
+	return f.index.Highest(p.Topic, p.Partition)
+}
+
+// sourceOf returns the partition of the topic that has the records of p. The caller holds the lock, and there is an index.
+func (f *Follower) sourceOf(p ID) sourceEnd {
+	return f.sources[tiered.MetadataPartition(p.Topic, p.Partition, len(f.sources))]
+}
+
+// Ready returns nil while Highest can tell: the whole topic has been read, and its end seen within the last 5 s. Otherwise it
+// says why not, with an UnreadableError if waiting does not help. It never blocks.
+func (f *Follower) Ready() error {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	if f.index == nil {
+		return f.failed
+	}
+	now := f.opts.Now()
+	for i, s := range f.sources {
+		switch {
+		case s.isFresh(now):
+		case s.fresh.IsZero():
+			return fmt.Errorf("partition %d of %s is not read to its end: offset %d of %d",
+				i, codec.RemoteLogMetadata, f.index.Position(int32(i)), s.end)
+		default:
+			return fmt.Errorf("the end of partition %d of %s was not seen for %v", i, codec.RemoteLogMetadata, now.Sub(s.fresh).Round(time.Second))
+		}
+	}
+	return nil
+}
+
+// Await waits until Highest reflects every record for these partitions that the topic held at the time of the call. If ctx ends
+// first, it returns ctx's error.
+func (f *Follower) Await(ctx context.Context, partitions []ID) error {
+	if f.opts.Off {
+		return errors.New("tiered offsets are not read")
+	}
+	since := f.opts.Now()
+	kick := time.NewTimer(0)
+	defer kick.Stop()
+	for {
+		f.mu.RLock()
+		progress := f.progress
+		done := f.index != nil && !slices.ContainsFunc(partitions, func(p ID) bool { return f.sourceOf(p).fresh.Before(since) })
+		f.mu.RUnlock()
+		if done {
+			return nil
+		}
+		select {
+		case <-kick.C:
+			select {
+			case f.kick <- struct{}{}:
+			default: // one is wanted already
+			}
+			kick.Reset(kickEvery)
+		case <-progress:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// Known reports whether the whole topic has been read at least once. Unlike Ready, it stays true, because a later failure is
+// expected to be temporary. It never blocks.
+func (f *Follower) Known() bool {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	return f.known
+}
