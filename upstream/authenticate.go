@@ -5,6 +5,7 @@ package upstream
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"net"
 	"time"
@@ -23,7 +24,7 @@ type logins struct {
 }
 
 // authentication returns the options with which a client logs in.
-func (c *Cluster) authentication() ([]kgo.Opt, error) {
+func (c *connector) authentication() ([]kgo.Opt, error) {
 	if c.opts.SASL == nil {
 		return nil, nil
 	}
@@ -32,8 +33,7 @@ func (c *Cluster) authentication() ([]kgo.Opt, error) {
 		if err != nil {
 			return nil, err
 		}
-		events := lockout.Events{Refused: c.loginRefused, Resumed: c.wantRefresh}
-		c.opts.logins.guard = lockout.NewGuard(c.running, mechanism.(lockout.Mechanism), c.opts.BootstrapServers, events)
+		c.opts.logins.guard = lockout.NewGuard(c.running, mechanism.(lockout.Mechanism), c.opts.BootstrapServers, c.loginEvents)
 	}
 	mechanism, err := c.opts.logins.guard.NewMechanism(c.opts.SASL.Authenticator)
 	if err != nil {
@@ -44,7 +44,7 @@ func (c *Cluster) authentication() ([]kgo.Opt, error) {
 
 func (c *Cluster) loginRefused(refused *lockout.Error) {
 	c.logRefusal(refused)
-	go c.releaseIfRefused(refused)
+	go c.Password.releaseIfRefused(refused)
 	if at, ok := refused.SecondOpinionAt(); ok {
 		go c.loginElsewhere(at)
 	}
@@ -67,7 +67,7 @@ func (c *Cluster) loginElsewhere(at time.Time) {
 	})
 }
 
-func (c *Cluster) logRefusal(refused *lockout.Error) {
+func (c *connector) logRefusal(refused *lockout.Error) {
 	attributes := []any{"until", refused.Until.UTC().Format(time.RFC3339), "error", c.plain(refused)}
 	if broker := refused.Broker(); broker != "" {
 		attributes = append(attributes, "address", broker)
@@ -98,3 +98,19 @@ func (l *logins) passOver(address string) error {
 }
 
 func (l *logins) paused() bool { return l.guard != nil && l.guard.Paused() }
+
+// lastingLoginFailure returns the cause and the remedy if a request of the service client has failed with err because of
+// its login, and a retry would not help. Otherwise it returns nil.
+func (c *Cluster) lastingLoginFailure(err error) error {
+	if err == nil {
+		return nil
+	}
+	if isRefusal(err) {
+		return fmt.Errorf("the login of the service client is refused, so correct upstream.sasl: %w", err)
+	}
+	// A broker that restarts also hangs up, but the service client has had a broker list before that.
+	if last := c.nodes.refusedBy.Load(); last != nil && IsLoginError(*last) && c.opts.SASL == nil && !c.nodes.listed.Load() {
+		return fmt.Errorf("the brokers want a login, so give the service client one with upstream.sasl: %w", err)
+	}
+	return nil
+}

@@ -175,7 +175,7 @@ func TestChangedSecretIsTriedAtOnce(t *testing.T) {
 	if err := c.CapabilityOf(testContext(t), k.ListenAddrs()[0]).Err; err != nil {
 		t.Errorf("with the new secret: %v", err)
 	}
-	eventually(t, "the wish for a new broker list", func() bool { return len(c.wanted) == 1 && !c.opts.logins.paused() })
+	eventually(t, "the wish for a new broker list", func() bool { return len(c.nodes.wanted) == 1 && !c.opts.logins.paused() })
 }
 
 func TestOneBrokerRefuses(t *testing.T) {

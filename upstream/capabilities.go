@@ -70,14 +70,14 @@ type BootstrapServer struct {
 
 // BootstrapServers looks up to which cluster each bootstrap server belongs, in their order. It blocks
 // as Capabilities does.
-func (c *Cluster) BootstrapServers(ctx context.Context) []BootstrapServer {
+func (c *connector) BootstrapServers(ctx context.Context) []BootstrapServer {
 	return each(c.opts.BootstrapServers, func(address string) BootstrapServer {
 		id, err := c.clusterID(ctx, address)
 		return BootstrapServer{Address: address, ClusterID: id, Err: err}
 	})
 }
 
-func (c *Cluster) clusterID(ctx context.Context, address string) (string, error) {
+func (c *connector) clusterID(ctx context.Context, address string) (string, error) {
 	client, err := c.newServiceClient(address)
 	if err != nil {
 		return "", err
@@ -125,7 +125,7 @@ func (c *Cluster) CapabilityOf(ctx context.Context, address string) Capability {
 
 // capability queries node with a separate client. The service client may not know the node, and would turn to other
 // brokers if the node is unreachable.
-func (c *Cluster) capability(ctx context.Context, node codec.Node) Capability {
+func (c *connector) capability(ctx context.Context, node codec.Node) Capability {
 	row := Capability{
 		NodeID: node.NodeID, Host: node.Host, Port: node.Port, Rack: node.Rack,
 		Versions: codec.NoVersions(),
@@ -144,11 +144,11 @@ func (c *Cluster) capability(ctx context.Context, node codec.Node) Capability {
 // WithMechanisms adds the SASL mechanisms that the brokers offer to an error of BrokerList, if a wrong or missing
 // mechanism may have caused the error. If the error came from the port of a controller, it says that instead. It
 // blocks for at most twice the sum of DialTimeout and RequestTimeout.
-func (c *Cluster) WithMechanisms(ctx context.Context, err error) error {
+func (c *connector) WithMechanisms(ctx context.Context, err error) error {
 	return c.withMechanisms(ctx, err, c.opts.BootstrapServers...)
 }
 
-func (c *Cluster) withMechanisms(ctx context.Context, err error, servers ...string) error {
+func (c *connector) withMechanisms(ctx context.Context, err error, servers ...string) error {
 	closed := errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)
 	if closed {
 		if controller := c.controllerAmong(ctx, servers); controller != nil {
@@ -173,7 +173,7 @@ func (c *Cluster) withMechanisms(ctx context.Context, err error, servers ...stri
 }
 
 // controllerAmong returns an error if one of the servers is known to be the port of a controller.
-func (c *Cluster) controllerAmong(ctx context.Context, servers []string) error {
+func (c *connector) controllerAmong(ctx context.Context, servers []string) error {
 	client, err := c.newServiceClient(servers...)
 	if err != nil {
 		return err
@@ -190,7 +190,7 @@ func (c *Cluster) controllerAmong(ctx context.Context, servers []string) error {
 }
 
 // fill queries broker and stores the results in row.
-func (c *Cluster) fill(ctx context.Context, broker kmsg.Requestor, row *Capability) {
+func (c *connector) fill(ctx context.Context, broker kmsg.Requestor, row *Capability) {
 	ctx, cancel := context.WithTimeout(ctx, c.opts.DialTimeout+2*c.opts.RequestTimeout)
 	defer cancel()
 	versions, err := c.requestVersions(ctx, broker)
@@ -230,7 +230,7 @@ func release(versions *kmsg.ApiVersionsResponse) string {
 	return guess
 }
 
-func (c *Cluster) requestVersions(ctx context.Context, broker kmsg.Requestor) (*kmsg.ApiVersionsResponse, error) {
+func (c *connector) requestVersions(ctx context.Context, broker kmsg.Requestor) (*kmsg.ApiVersionsResponse, error) {
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.ClientSoftwareName, req.ClientSoftwareVersion = "tiergate", c.opts.Version
 	resp, err := broker.Request(ctx, req)
@@ -243,7 +243,7 @@ func (c *Cluster) requestVersions(ctx context.Context, broker kmsg.Requestor) (*
 
 // plain makes an error of the service client readable. It unwraps a failed dial, whose inner error already names
 // the addresses and the reasons. It replaces other errors with an explanation, if there is one.
-func (c *Cluster) plain(err error) error {
+func (c *connector) plain(err error) error {
 	if dial, ok := errors.AsType[brokerDialError](err); ok {
 		return dial.Err
 	}

@@ -30,7 +30,7 @@ type Client struct {
 // NewClient returns a client that connects as the service client does, over connections of its
 // own. The caller closes it.
 func (c *Cluster) NewClient() (*Client, error) {
-	first, err := c.newServiceClient(c.seeds()...)
+	first, err := c.newServiceClient(c.identity.seeds()...)
 	if err != nil {
 		return nil, err
 	}
@@ -89,7 +89,7 @@ func (c *Client) Request(ctx context.Context, req kmsg.Request) (resp kmsg.Respo
 
 func (c *Client) isOurs(resp kmsg.Response) bool {
 	id := resp.(*kmsg.MetadataResponse).ClusterID
-	return id == nil || *id == "" || c.cluster.confirm(*id)
+	return id == nil || *id == "" || c.cluster.identity.confirm(*id)
 }
 
 // send sends a request again if its client was replaced meanwhile, or if kgo has given up on a cluster that works. kgo
@@ -99,7 +99,7 @@ func (c *Client) send(ctx context.Context, req kmsg.Request) (kmsg.Response, err
 		client := c.current.Load()
 		resp, err := client.Request(ctx, req)
 		replaced := errors.Is(err, kgo.ErrClientClosed) && c.current.Load() != client
-		unlucky := c.cluster.hasList() && tries < maxTries && errors.As(err, new(brokerDialError))
+		unlucky := c.cluster.nodes.hasList() && tries < maxTries && errors.As(err, new(brokerDialError))
 		if !replaced && !unlucky {
 			return resp, err
 		}
@@ -128,7 +128,7 @@ func (c *Client) leave(ctx context.Context, req kmsg.Request, foreign kmsg.Respo
 	if err == nil {
 		return resp, nil
 	}
-	client, clientErr := c.cluster.newServiceClient(c.cluster.seeds()...)
+	client, clientErr := c.cluster.newServiceClient(c.cluster.identity.seeds()...)
 	if clientErr != nil {
 		return nil, clientErr
 	}
@@ -144,18 +144,18 @@ func (c *Client) leave(ctx context.Context, req kmsg.Request, foreign kmsg.Respo
 // unless the other one has replaced it.
 func (c *Client) relocate(ctx context.Context, req kmsg.Request, foreign kmsg.Response) (kmsg.Response, error) {
 	theirs := brokersIn(foreign.(*kmsg.MetadataResponse))
-	address, err := c.cluster.locate(ctx, nil)
+	address, err := c.cluster.identity.locate(ctx, nil)
 	switch {
-	case !c.cluster.isForeign(theirs):
-	case err == nil && len(c.cluster.foreignServers()) == 0:
+	case !c.cluster.identity.isForeign(theirs):
+	case err == nil && len(c.cluster.identity.foreignServers()) == 0:
 		// The search has ended at the first broker of ours, before it found the address that leads elsewhere.
-		c.cluster.avoidServers(theirs.clusterID)
+		c.cluster.identity.avoidServers(theirs.clusterID)
 	default:
-		c.cluster.warnOfForeign(theirs.clusterID)
+		c.cluster.identity.warnOfForeign(theirs.clusterID)
 	}
 	if err != nil {
 		if ctx.Err() != nil {
-			c.cluster.suspect() // That check has the time for many addresses that drop packets.
+			c.cluster.identity.suspect() // That check has the time for many addresses that drop packets.
 		}
 		return nil, err
 	}

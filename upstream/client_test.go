@@ -4,6 +4,7 @@
 package upstream
 
 import (
+	"errors"
 	"net/netip"
 	"slices"
 	"strings"
@@ -53,7 +54,7 @@ func TestAllBrokersMove(t *testing.T) {
 	if err := c.BrokerList(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
-	if got := c.ResolveRemoteStorage(testContext(t), []string{"orders"}); got["orders"] != codec.RemoteStorageEnabled {
+	if got := c.Storage.ResolveRemoteStorage(testContext(t), []string{"orders"}); got["orders"] != codec.RemoteStorageEnabled {
 		t.Errorf("statuses %v, want orders tiered", got)
 	}
 }
@@ -71,7 +72,7 @@ func TestClientIsReplacedDuringARequest(t *testing.T) {
 	var requesting sync.WaitGroup
 	requesting.Go(func() {
 		got, err := lookup.Configs(testContext(t), c, kmsg.ConfigResourceTypeTopic, []string{"orders"}, remoteStorageEnable)
-		if err != nil || len(got) != 1 {
+		if err != nil || errors.Is(got["orders"].Err, lookup.ErrOmitted) {
 			t.Errorf("response %v, %v; want the configs of one topic", got, err)
 		}
 	})
@@ -121,8 +122,8 @@ func TestLongNameFailsOnlyItsLookup(t *testing.T) {
 	k.set("false", "local")
 	c := newTestCluster(t, Options{BootstrapServers: k.ListenAddrs()}, newClock().now)
 	long := strings.Repeat("t", 1<<15)
-	if got := c.ResolveRemoteStorage(testContext(t), []string{long})[long]; got != unavailable {
+	if got := c.Storage.ResolveRemoteStorage(testContext(t), []string{long})[long]; got != unavailable {
 		t.Errorf("the status is %v, want %v", got, unavailable)
 	}
-	wantStatuses(t, c.ResolveRemoteStorage(testContext(t), []string{"local"}), statuses{"local": disabled})
+	wantStatuses(t, c.Storage.ResolveRemoteStorage(testContext(t), []string{"local"}), statuses{"local": disabled})
 }

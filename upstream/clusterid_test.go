@@ -80,7 +80,7 @@ func TestFirstClusterIsServedUntilItStops(t *testing.T) {
 		}
 		m.serves(t, m.first)
 	}
-	if got := m.seeds(); !slices.Equal(got, m.first.ListenAddrs()) {
+	if got := m.identity.seeds(); !slices.Equal(got, m.first.ListenAddrs()) {
 		t.Errorf("new clients of our own begin at %q, want the first cluster", got)
 	}
 	if lines := m.log.lines("leads to another cluster"); len(lines) != 1 {
@@ -118,7 +118,7 @@ func TestBootstrapServerReturnsToTheFirstCluster(t *testing.T) {
 	m.respond(t, m.second, false)
 	m.leadTo(m.first)
 	m.Start(t.Context())
-	eventually(t, "the use of the bootstrap server", func() bool { return !m.mayBeForeign(balancer) })
+	eventually(t, "the use of the bootstrap server", func() bool { return !m.identity.mayBeForeign(balancer) })
 	m.serves(t, m.first)
 }
 
@@ -130,7 +130,7 @@ func TestResponsesWithoutAClusterID(t *testing.T) {
 		t.Error("want only the list of the first cluster to be passed on")
 	}
 	m.Start(t.Context())
-	eventually(t, "a check of the bootstrap server", func() bool { return m.mayBeForeign(balancer) })
+	eventually(t, "a check of the bootstrap server", func() bool { return m.identity.mayBeForeign(balancer) })
 	m.serves(t, m.first)
 }
 
@@ -161,7 +161,7 @@ func TestReloadKeepsTheCluster(t *testing.T) {
 		if want.id == m.first.id {
 			next.Inherit(m.Cluster)
 		}
-		if err := next.BrokerList(testContext(t)); err != nil || !next.isKnown(want.nodes[0]) {
+		if err := next.BrokerList(testContext(t)); err != nil || !next.nodes.isKnown(want.nodes[0]) {
 			t.Errorf("the nodes are %v (%v), want %v", next.Nodes(), err, want.nodes)
 		}
 	}

@@ -40,19 +40,21 @@ func (d destination) leadsTo(clusterID string) bool {
 }
 
 // reachesOurs reports whether any broker at the address belongs to the cluster that is served.
-func (c *Cluster) reachesOurs(d destination) bool {
-	return slices.ContainsFunc(d.peers, func(p peer) bool { return p.isListed() && !c.isForeign(p.list) })
+func (ident *identity) reachesOurs(d destination) bool {
+	return slices.ContainsFunc(d.peers, func(p peer) bool { return p.isListed() && !ident.isForeign(p.list) })
 }
 
 // reachesOnlyOurs reports whether a client of our own can begin at the address.
-func (c *Cluster) reachesOnlyOurs(d destination) bool { return c.reachesOurs(d) && !c.reachesOther(d) }
+func (ident *identity) reachesOnlyOurs(d destination) bool {
+	return ident.reachesOurs(d) && !ident.reachesOther(d)
+}
 
-func (c *Cluster) reachesOther(d destination) bool { return c.otherClusterAt(d) != "" }
+func (ident *identity) reachesOther(d destination) bool { return ident.otherClusterAt(d) != "" }
 
 // otherClusterAt returns the id of another cluster that has a broker at the address, or "".
-func (c *Cluster) otherClusterAt(d destination) string {
+func (ident *identity) otherClusterAt(d destination) string {
 	for _, p := range d.peers {
-		if c.isForeign(p.list) {
+		if ident.isForeign(p.list) {
 			return p.list.clusterID
 		}
 	}
@@ -60,7 +62,7 @@ func (c *Cluster) otherClusterAt(d destination) string {
 }
 
 // destinationOf connects to each IP address of an address. It ignores earlier failures, which prove nothing now.
-func (c *Cluster) destinationOf(ctx context.Context, address string) destination {
+func (c *connector) destinationOf(ctx context.Context, address string) destination {
 	if ctx.Err() != nil {
 		return destination{address: address}
 	}
@@ -68,7 +70,7 @@ func (c *Cluster) destinationOf(ctx context.Context, address string) destination
 	return destination{address, peers}
 }
 
-func (c *Cluster) peerAt(ctx context.Context, way route) peer {
+func (c *connector) peerAt(ctx context.Context, way route) peer {
 	found := peer{ipv6: way.at.Addr().Is6()}
 	probing, cancel := context.WithTimeout(ctx, c.opts.RequestTimeout)
 	defer cancel()
@@ -84,7 +86,7 @@ func (c *Cluster) peerAt(ctx context.Context, way route) peer {
 }
 
 // brokerListAt is brokerListOf for one IP address of a name.
-func (c *Cluster) brokerListAt(ctx context.Context, way route) (listedBrokers, error) {
+func (c *connector) brokerListAt(ctx context.Context, way route) (listedBrokers, error) {
 	if err := c.opts.logins.passOver(way.address); err != nil {
 		return listedBrokers{}, err
 	}

@@ -9,12 +9,10 @@ import (
 	"fmt"
 	"net"
 	"slices"
-	"strconv"
+	"sync/atomic"
 	"time"
 
 	"tiergate/codec"
-	"tiergate/internal/output"
-	"tiergate/internal/program"
 )
 
 const (
@@ -27,6 +25,16 @@ const (
 	guessAfter = 500 * time.Millisecond
 )
 
+// router chooses the broker for a session, and finds out later whether that is still the right one. It is safe for concurrent use.
+type router struct {
+	*connector
+	nodes      *nodeMap
+	identity   *identity
+	metrics    *metrics
+	evidence   evidence
+	nextServer atomic.Uint32 // where the next dialBootstrap begins
+}
+
 // DialBootstrap opens a connection to any of the bootstrap servers. Each call starts with the next server in the
 // list. If that server fails or is slow, the call goes on to the other servers, and then to current brokers of the
 // cluster. It tries every IP address of each name. A server that had to be passed over is tried last for 30 s. A
@@ -37,73 +45,62 @@ const (
 // not respond gets all the time until ctx's deadline. The connection is a Conn on which nothing was sent, and is the
 // caller's. The error has a DialError in its tree if an address was tried.
 func (c *Cluster) DialBootstrap(ctx context.Context) (net.Conn, error) {
-	conn, err := persist(ctx, func() (net.Conn, error) { return c.dialAny(ctx) })
+	return c.router.dialBootstrap(ctx)
+}
+
+func (r *router) dialBootstrap(ctx context.Context) (net.Conn, error) {
+	conn, err := persist(ctx, func() (net.Conn, error) { return r.dialAny(ctx) })
 	if err != nil {
-		if len(c.foreignServers()) > 0 {
-			c.suspect() // A server that was left out may lead to ours again, or ours may have been replaced.
+		if len(r.identity.foreignServers()) > 0 {
+			r.identity.suspect() // A server that was left out may lead to ours again, or ours may have been replaced.
 		}
 		return nil, err
 	}
-	return c.forBootstrap(conn), nil
+	return r.forBootstrap(conn), nil
 }
 
-func (c *Cluster) dialAny(ctx context.Context) (net.Conn, error) {
-	servers := c.firstBrokers()
+func (r *router) dialAny(ctx context.Context) (net.Conn, error) {
+	servers := r.firstBrokers()
 	if len(servers) == 0 {
 		return nil, errNotReplaced
 	}
-	conn, winner, errs := race(ctx, servers, c.health.accepting, func(ctx context.Context, i int) (net.Conn, error) {
-		return c.dialer.dial(ctx, servers[i].address, targetBootstrap)
+	conn, winner, errs := race(ctx, servers, r.health.accepting, func(ctx context.Context, i int) (net.Conn, error) {
+		return r.dialer.dial(ctx, servers[i].address, targetBootstrap)
 	})
 	if conn == nil {
 		return nil, fmt.Errorf("no bootstrap server can be reached: %w", listed(errs))
 	}
-	c.health.tryLast(servers[:winner]...)
+	r.health.tryLast(servers[:winner]...)
 	return conn, nil
 }
 
 // firstBrokers returns the bootstrap servers, followed by a few current brokers of the cluster, because over the
 // years all configured servers may be replaced. Servers that are known to be silent or missing, or that may lead to
 // another cluster, come last.
-func (c *Cluster) firstBrokers() []route {
-	turn := int(c.nextServer.Add(1) - 1)
-	servers := rotate(c.opts.BootstrapServers, turn)
+func (r *router) firstBrokers() []route {
+	turn := int(r.nextServer.Add(1) - 1)
+	servers := rotate(r.opts.BootstrapServers, turn)
 	configured := len(servers)
-	known := c.nodes.Snapshot() // of thousands maybe: it is not copied for each client
+	known := r.nodes.Snapshot() // of thousands maybe: it is not copied for each client
 	for i := 0; i < len(known) && len(servers) < configured+maxStandIns; i++ {
 		n := known[(turn+i)%len(known)]
-		if c.nodes.Missed(n.NodeID) == 0 && !slices.Contains(servers, n.Address()) && c.silent.refusal(n.Address()) == nil {
+		if r.nodes.Missed(n.NodeID) == 0 && !slices.Contains(servers, n.Address()) && r.silent.refusal(n.Address()) == nil {
 			servers = append(servers, n.Address())
 		}
 	}
 	var responding, doubtful []route
-	missing := c.missingAddresses()
+	missing := r.nodes.missingAddresses()
 	for _, address := range servers {
-		if _, isForeign := c.foreign.identified.Load(address); isForeign {
+		if _, isForeign := r.identity.identified.Load(address); isForeign {
 			continue // A client that writes without requesting Metadata would not notice the other cluster.
 		}
-		if missing[address] || c.silent.refusal(address) != nil || c.mayBeForeign(address) {
+		if missing[address] || r.silent.refusal(address) != nil || r.identity.mayBeForeign(address) {
 			doubtful = append(doubtful, route{address: address})
 		} else {
 			responding = append(responding, route{address: address})
 		}
 	}
-	return slices.Concat(c.health.order(responding), doubtful)
-}
-
-// missingAddresses returns the addresses of the brokers that the last broker list did not name. Such
-// a broker is down or fenced, yet its port may still accept connections.
-func (c *Cluster) missingAddresses() map[string]bool {
-	addresses := map[string]bool{}
-	for _, n := range c.nodes.Snapshot() {
-		if c.nodes.Missed(n.NodeID) > 0 {
-			addresses[n.Address()] = true
-		}
-	}
-	for _, m := range c.Missing() {
-		addresses[m.Address()] = true
-	}
-	return addresses
+	return slices.Concat(r.health.order(responding), doubtful)
 }
 
 // DialNode opens a connection to the broker with the given node id, at its current address in the node map. If the
@@ -111,18 +108,22 @@ func (c *Cluster) missingAddresses() map[string]bool {
 // If the node is unreachable, DialNode requests the list too, at most ten times a second, and dials the new address
 // if the node has moved. If the node moves during a dial, DialNode stops waiting for the old address.
 func (c *Cluster) DialNode(ctx context.Context, nodeID int32) (net.Conn, error) {
-	node, known := c.nodes.Get(nodeID)
+	return c.router.dialNode(ctx, nodeID)
+}
+
+func (r *router) dialNode(ctx context.Context, nodeID int32) (net.Conn, error) {
+	node, known := r.nodes.Get(nodeID)
 	if !known {
-		err := c.listForUnknown(ctx)
-		if node, known = c.nodes.Get(nodeID); !known {
-			return c.dialUnknown(ctx, nodeID, err)
+		err := r.nodes.listForUnknown(ctx)
+		if node, known = r.nodes.Get(nodeID); !known {
+			return r.dialUnknown(ctx, nodeID, err)
 		}
 	}
 	conn, err := persist(ctx, func() (conn net.Conn, err error) {
-		if now, known := c.nodes.Get(nodeID); known {
+		if now, known := r.nodes.Get(nodeID); known {
 			node = now
 		}
-		conn, node, err = c.dialKnown(ctx, node)
+		conn, node, err = r.dialKnown(ctx, node)
 		return conn, err
 	})
 	switch {
@@ -131,38 +132,38 @@ func (c *Cluster) DialNode(ctx context.Context, nodeID int32) (net.Conn, error) 
 	case calledOff(ctx):
 		return nil, fmt.Errorf("node %d: %w", nodeID, err)
 	}
-	return nil, c.unreachable(nodeID, fmt.Errorf("node %d: %w%s", nodeID, err, c.hint(node, err)))
+	return nil, r.unreachable(nodeID, fmt.Errorf("node %d: %w%s", nodeID, err, r.hint(node, err)))
 }
 
 // dialKnown is one round of DialNode for a node of the map. It also returns the node's latest address.
-func (c *Cluster) dialKnown(ctx context.Context, node codec.Node) (net.Conn, codec.Node, error) {
-	conn, err := c.dialUntilMoved(ctx, node)
+func (r *router) dialKnown(ctx context.Context, node codec.Node) (net.Conn, codec.Node, error) {
+	conn, err := r.dialUntilMoved(ctx, node)
 	if err != nil {
-		if now, moved := c.movedTo(ctx, node); moved {
+		if now, moved := r.nodes.movedTo(ctx, node); moved {
 			node = now
-			conn, err = c.dialUntilMoved(ctx, node)
+			conn, err = r.dialUntilMoved(ctx, node)
 		}
 	}
 	if err == nil {
-		c.routes.lastReached.Add(node.NodeID, node.Address())
-		return c.forNode(conn, node.NodeID), node, nil
+		r.nodes.routes.lastReached.Add(node.NodeID, node.Address())
+		return r.forNode(conn, node.NodeID), node, nil
 	}
 
 	// One stale response may have put an old address into the map, and no broker list corrects that.
-	if last, ok := c.routes.lastReached.Peek(node.NodeID); ok && last != node.Address() && c.refusedBy.Load() != nil {
-		if conn, err := c.dialer.dial(ctx, last, targetNode); err == nil {
-			return c.asGuess(conn, node.NodeID), node, nil
+	if last, ok := r.nodes.routes.lastReached.Peek(node.NodeID); ok && last != node.Address() && r.nodes.refusedBy.Load() != nil {
+		if conn, err := r.dialer.dial(ctx, last, targetNode); err == nil {
+			return r.asGuess(conn, node.NodeID), node, nil
 		}
 	}
 	return nil, node, err
 }
 
 // hint returns what else is known about a failed dial, for the end of its error.
-func (c *Cluster) hint(node codec.Node, err error) string {
-	if n := c.nodes.Missed(node.NodeID); n > 0 {
+func (r *router) hint(node codec.Node, err error) string {
+	if n := r.nodes.Missed(node.NodeID); n > 0 {
 		return "; it is down or was removed: the cluster's last " + without(n)
 	}
-	mapped := c.opts.ConnectTo(node.Address()) != node.Address()
+	mapped := r.opts.ConnectTo(node.Address()) != node.Address()
 	if errors.As(err, new(*net.DNSError)) && !isShortage(err) && !mapped {
 		return "; if this machine reaches the broker at another address, " +
 			"name that in upstream.connect_to, or with --connect-to " + node.Address() + "=HOST:PORT"
@@ -172,41 +173,25 @@ func (c *Cluster) hint(node codec.Node, err error) string {
 
 // unreachable counts a failed dial of a node, and returns err. If no current broker list has the node, it may have been
 // removed, so the dial counts only once the client sends a request.
-func (c *Cluster) unreachable(nodeID int32, err error) error {
-	c.wantRefresh() // The broker may be about to move.
-	count := func() { c.metrics.nodeFailed(nodeID) }
-	if c.nodes.Missed(nodeID) > 0 || c.refusedBy.Load() != nil {
+func (r *router) unreachable(nodeID int32, err error) error {
+	r.nodes.wantRefresh() // The broker may be about to move.
+	count := func() { r.metrics.nodeFailed(nodeID) }
+	if r.nodes.Missed(nodeID) > 0 || r.nodes.refusedBy.Load() != nil {
 		return sparePortError{err, count}
 	}
 	count()
 	return err
 }
 
-func (c *Cluster) forNode(conn net.Conn, nodeID int32) *nodeConn {
-	return &nodeConn{sessionConn: c.forSession(conn), nodeID: nodeID, opened: time.Now()}
+func (r *router) forNode(conn net.Conn, nodeID int32) *nodeConn {
+	return &nodeConn{sessionConn: r.forSession(conn), nodeID: nodeID, opened: time.Now()}
 }
 
 // asGuess is forNode for a connection that gets no request until its broker has confirmed that it is the node.
-func (c *Cluster) asGuess(conn net.Conn, nodeID int32) *nodeConn {
-	n := c.forNode(conn, nodeID)
+func (r *router) asGuess(conn net.Conn, nodeID int32) *nodeConn {
+	n := r.forNode(conn, nodeID)
 	n.guessed = true
 	return n
-}
-
-// listForUnknown is BrokerList, but does not wait long for a login that has failed before, as at a token endpoint that
-// hangs.
-func (c *Cluster) listForUnknown(ctx context.Context) error {
-	last := c.refusedBy.Load()
-	if last == nil || !IsLoginError(*last) {
-		return c.BrokerList(ctx)
-	}
-	ctx, cancel := context.WithTimeout(ctx, guessAfter)
-	defer cancel()
-	err := c.BrokerList(ctx)
-	if ctx.Err() != nil {
-		return *last
-	}
-	return err
 }
 
 // dialUnknown is DialNode for a node that the map lacks. refreshed is the error of the broker list.
@@ -214,12 +199,12 @@ func (c *Cluster) listForUnknown(ctx context.Context) error {
 // Some clients never return to the bootstrap port. So if tiergate cannot log in, it dials any broker, and the session
 // reads the broker list once its client has logged in: see nodeConn.Verify. A wrong guess costs the client its
 // connection, so no other failure is a reason to guess.
-func (c *Cluster) dialUnknown(ctx context.Context, nodeID int32, refreshed error) (net.Conn, error) {
+func (r *router) dialUnknown(ctx context.Context, nodeID int32, refreshed error) (net.Conn, error) {
 	lacksLogin := IsLoginError(refreshed)
-	if lacksLogin && c.mayGuess() {
-		conn, err := c.dialAny(ctx)
+	if lacksLogin && r.nodes.mayGuess() {
+		conn, err := r.dialAny(ctx)
 		if err == nil {
-			return c.asGuess(conn, nodeID), nil
+			return r.asGuess(conn, nodeID), nil
 		}
 		refreshed = err
 		lacksLogin = false
@@ -227,61 +212,28 @@ func (c *Cluster) dialUnknown(ctx context.Context, nodeID int32, refreshed error
 
 	requested := func() {}
 	if refreshed != nil && !lacksLogin && !calledOff(ctx) {
-		requested = func() { c.metrics.nodeFailed(nodeID) }
+		requested = func() { r.metrics.nodeFailed(nodeID) }
 	}
-	return nil, sparePortError{c.unknownNode(nodeID, refreshed), requested}
-}
-
-// mayGuess reports whether its first call since a response last named brokers was guessAfter ago.
-func (c *Cluster) mayGuess() bool {
-	now := c.now()
-	c.lostSince.CompareAndSwap(nil, &now)
-	since := c.lostSince.Load()
-	return since != nil && now.Sub(*since) >= guessAfter
+	return nil, sparePortError{r.nodes.unknownNode(nodeID, refreshed), requested}
 }
 
 // dialUntilMoved dials a node, and gives up as soon as the node map has another address for it. The
 // old host may be gone, and then nothing would refuse the connection.
-func (c *Cluster) dialUntilMoved(ctx context.Context, node codec.Node) (net.Conn, error) {
+func (r *router) dialUntilMoved(ctx context.Context, node codec.Node) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	// Most dials end before the timer starts its goroutine.
 	watch := time.AfterFunc(recheckEvery, func() {
 		defer cancel()
-		c.awaitMove(ctx, node)
+		r.nodes.awaitMove(ctx, node)
 	})
 	defer watch.Stop()
-	return c.dialer.dial(ctx, node.Address(), targetNode)
-}
-
-// awaitMove returns when the node map has another address for a node, or when ctx ends.
-func (c *Cluster) awaitMove(ctx context.Context, node codec.Node) {
-	for {
-		if now, known := c.nodes.Get(node.NodeID); known && now.Address() != node.Address() {
-			return
-		}
-		if program.Sleep(ctx, recheckEvery) != nil {
-			return
-		}
-	}
+	return r.dialer.dial(ctx, node.Address(), targetNode)
 }
 
 // calledOff reports whether the caller of a dial gave up, as when the client has closed its
 // connection. Such a dial says nothing about the broker; one that took too long does.
 func calledOff(ctx context.Context) bool { return errors.Is(ctx.Err(), context.Canceled) }
-
-// movedTo returns the new address of a node that could not be dialed, if the node has moved. If the last request
-// for the broker list failed, movedTo does not wait for another.
-func (c *Cluster) movedTo(ctx context.Context, was codec.Node) (now codec.Node, moved bool) {
-	now, known := c.nodes.Get(was.NodeID)
-	if known && now.Address() == was.Address() && c.refusedBy.Load() == nil {
-		ctx, cancel := context.WithTimeout(ctx, recheckTimeout)
-		defer cancel()
-		_ = c.brokerList(ctx, listRecheck) // what it found is in the map
-		now, known = c.nodes.Get(was.NodeID)
-	}
-	return now, known && now.Address() != was.Address()
-}
 
 // without says that a node is missing from the last n broker lists.
 func without(n int) string {
@@ -291,25 +243,17 @@ func without(n int) string {
 	return fmt.Sprintf("%d broker lists do not name it", n)
 }
 
-func (c *Cluster) unknownNode(nodeID int32, refreshed error) error {
-	seen := "no broker was seen yet"
-	if nodes := c.nodes.Snapshot(); len(nodes) > 0 {
-		ids := output.Texts(nodes, func(n codec.Node) string { return strconv.Itoa(int(n.NodeID)) })
-		seen = "brokers seen are " + output.First(ids, maxListed, ", ")
-	}
-	if refreshed != nil {
-		return fmt.Errorf("node %d is not known: %s: %w", nodeID, seen, refreshed)
-	}
-	return fmt.Errorf("node %d is not known: %s", nodeID, seen)
-}
-
 // DialAddress opens a connection to one address, host:port.
 func (c *Cluster) DialAddress(ctx context.Context, address string) (net.Conn, error) {
-	conn, err := persist(ctx, func() (net.Conn, error) { return c.dialer.dial(ctx, address, targetAddress) })
+	return c.router.dialAddress(ctx, address)
+}
+
+func (r *router) dialAddress(ctx context.Context, address string) (net.Conn, error) {
+	conn, err := persist(ctx, func() (net.Conn, error) { return r.dialer.dial(ctx, address, targetAddress) })
 	if err != nil {
 		return nil, err
 	}
-	return c.forSession(conn), nil
+	return r.forSession(conn), nil
 }
 
 // rotate returns a copy of list that starts at its element n modulo its length.

@@ -83,7 +83,7 @@ func TestDialBootstrapWithoutBootstrapServers(t *testing.T) {
 		connect(t, conn, err)
 	}
 	eventually(t, "three connections", func() bool { return live.count() == 3 })
-	if first := c.firstBrokers()[0].address; first != live.Addr().String() {
+	if first := c.router.firstBrokers()[0].address; first != live.Addr().String() {
 		t.Errorf("%s is dialed first, want the broker that stood in", first)
 	}
 	if n := gone.count(); n != 0 {
@@ -215,7 +215,7 @@ func TestDialNodeThatIsCalledOff(t *testing.T) {
 		}
 	}
 	wantCounted(t, registry, "tiergate_upstream_node_dial_failures_total", map[string]float64{})
-	if len(c.wanted) != 0 {
+	if len(c.nodes.wanted) != 0 {
 		t.Error("a broker list is wanted")
 	}
 	late, cancel := context.WithTimeout(testContext(t), time.Millisecond)
@@ -500,7 +500,7 @@ func TestFailedDialsForgetNoBroker(t *testing.T) {
 			t.Fatalf("forgotten after %d s of failed dials, with a refresh interval of an hour: %v", second+1, err)
 		}
 		_, _ = c.DialNode(testContext(t), 77) // nor does dialing one that never was
-		eventually(t, "the list that the dial wanted", func() bool { return len(c.wanted) == 0 })
+		eventually(t, "the list that the dial wanted", func() bool { return len(c.nodes.wanted) == 0 })
 	}
 }
 

@@ -11,6 +11,15 @@
 // The bytes of sessions do not pass through this package: a dialed connection belongs to the caller. The package
 // only watches whether the connection still leads to the right node.
 //
+// # The parts of a Cluster
+//
+//	connector   opens tiergate's own connections, and sends requests to single addresses  service.go
+//	nodeMap     keeps the addresses of the nodes current                                  nodemap.go
+//	identity    decides which Kafka cluster is served                                     clusterid.go
+//	router      chooses the broker for a session, and checks it later                     dial.go
+//	Statuses    looks up whether topics have remote storage                               remotestorage.go
+//	Password    keeps a working password after a failed reload                            password.go
+//
 // # Which broker is up
 //
 // A broker counts as up only after it has sent a Kafka response, because a load balancer completes TCP and TLS

@@ -25,8 +25,8 @@ type evidence struct {
 	probes *cache.Loading[route, bool]
 }
 
-func newEvidence(c *Cluster) evidence {
-	return evidence{names: shared(c, c.loadName), running: shared(c, c.loadRunning), probes: shared(c, c.probe)}
+func newEvidence(r *router) evidence {
+	return evidence{names: shared(r, r.loadName), running: shared(r, r.loadRunning), probes: shared(r, r.probe)}
 }
 
 func (e evidence) close() {
@@ -36,10 +36,10 @@ func (e evidence) close() {
 }
 
 // shared returns a cache for use with get.
-func shared[K comparable, V any](c *Cluster, load func(context.Context, K) V) *cache.Loading[K, V] {
+func shared[K comparable, V any](r *router, load func(context.Context, K) V) *cache.Loading[K, V] {
 	return cache.NewLoading(func(ctx context.Context, keys []K) map[K]cache.Loaded[V] {
 		return map[K]cache.Loaded[V]{keys[0]: {Value: load(ctx, keys[0]), TTL: time.Second}}
-	}, cache.Options{MaxEntries: maxRoutes, LoadTimeout: c.opts.DialTimeout + c.opts.RequestTimeout, Now: c.now})
+	}, cache.Options{MaxEntries: maxRoutes, LoadTimeout: r.opts.DialTimeout + r.opts.RequestTimeout, Now: r.now})
 }
 
 // get returns the value of a key. If ctx ends first, it returns the zero value, which proves nothing.
@@ -48,18 +48,18 @@ func get[K comparable, V any](ctx context.Context, from *cache.Loading[K, V], ke
 	return values[key]
 }
 
-func (c *Cluster) loadName(ctx context.Context, address string) []netip.AddrPort {
+func (c *connector) loadName(ctx context.Context, address string) []netip.AddrPort {
 	found, _ := c.dialer.resolve(ctx, address) // A name that cannot be resolved leads nowhere.
 	return found
 }
 
-func (c *Cluster) loadRunning(ctx context.Context, node codec.Node) bool {
-	list, err := c.brokerListOf(ctx, node.Address())
-	return err == nil && !c.isForeign(list) && list.verdict(node.NodeID, node.Address()) == isNode
+func (r *router) loadRunning(ctx context.Context, node codec.Node) bool {
+	list, err := r.brokerListOf(ctx, node.Address())
+	return err == nil && !r.identity.isForeign(list) && list.verdict(node.NodeID, node.Address()) == isNode
 }
 
 // probe sends ApiVersions, which needs no login.
-func (c *Cluster) probe(ctx context.Context, way route) bool {
+func (c *connector) probe(ctx context.Context, way route) bool {
 	conn, err := c.dialer.dialResolved(ctx, way, c.opts.Own)
 	if err != nil {
 		return false
@@ -76,6 +76,6 @@ func (c *Cluster) probe(ctx context.Context, way route) bool {
 	return err == nil && c.health.serving(way) || isTLSAlert(err)
 }
 
-func (c *Cluster) formatter() *kmsg.RequestFormatter {
+func (c *connector) formatter() *kmsg.RequestFormatter {
 	return kmsg.NewRequestFormatter(kmsg.FormatterClientID(c.opts.ClientID))
 }

@@ -44,8 +44,8 @@ func (l listedBrokers) verdict(nodeID int32, address string) verdict {
 }
 
 // isForeign reports whether a list is known to be that of another Kafka cluster.
-func (c *Cluster) isForeign(list listedBrokers) bool {
-	ours := c.id.Load()
+func (ident *identity) isForeign(list listedBrokers) bool {
+	ours := ident.id.Load()
 	return ours != nil && list.clusterID != "" && list.clusterID != *ours
 }
 

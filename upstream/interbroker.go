@@ -29,7 +29,7 @@ type InterBroker struct {
 
 // InterBrokerOf looks up how the broker at address, host:port, is reached by its followers. That
 // needs DESCRIBE_CONFIGS on the cluster. It blocks as Capabilities does.
-func (c *Cluster) InterBrokerOf(ctx context.Context, address string) (InterBroker, error) {
+func (c *connector) InterBrokerOf(ctx context.Context, address string) (InterBroker, error) {
 	client, err := c.newServiceClient(address)
 	if err != nil {
 		return InterBroker{}, err

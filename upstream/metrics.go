@@ -5,6 +5,7 @@ package upstream
 
 import (
 	"errors"
+	"fmt"
 	"strconv"
 	"sync"
 
@@ -69,49 +70,49 @@ func (m *metrics) nodeFailed(nodeID int32) {
 	m.failures.WithLabelValues(node).Inc()
 }
 
-func newMetrics(c *Cluster) *metrics {
-	counter := func(name, help string) prometheus.CounterOpts {
-		return prometheus.CounterOpts{Namespace: "tiergate", Subsystem: "upstream", Name: name, Help: help}
+func named(name, help string) prometheus.Opts {
+	return prometheus.Opts{Namespace: "tiergate", Subsystem: "upstream", Name: name, Help: help}
+}
+
+// counterBy returns a counter with one label. It creates the series of values now, so that a rate includes their first increase.
+func counterBy[T any](name, help, label string, values ...T) *prometheus.CounterVec {
+	vector := prometheus.NewCounterVec(prometheus.CounterOpts(named(name, help)), []string{label})
+	for _, value := range values {
+		vector.WithLabelValues(fmt.Sprint(value))
 	}
+	return vector
+}
+
+// newMetrics keeps c for the gauges, so c needs its parts only when they are gathered.
+func newMetrics(c *Cluster) *metrics {
+	counter := func(name, help string) prometheus.CounterOpts { return prometheus.CounterOpts(named(name, help)) }
 	m := &metrics{
 		dials: prometheus.NewCounterVec(counter("dials_total",
 			"Connection attempts to brokers, by target and result. "+
 				"remembered: not tried, because it failed less than a second ago; "+
 				"own: not tried, because tiergate itself listens there; shortage: this machine had no file descriptor, local port or memory."),
 			[]string{"target", "result"}),
-		refreshes: prometheus.NewCounterVec(counter("broker_list_requests_total",
-			"Requests of the service client for the broker list, by result."), []string{"result"}),
+		refreshes: counterBy("broker_list_requests_total",
+			"Requests of the service client for the broker list, by result.", "result", "ok", "failed"),
 		requests: prometheus.NewCounter(counter("remote_storage_requests_total",
 			"DescribeConfigs requests for remote.storage.enable, of up to 500 topics each.")),
-		statuses: prometheus.NewCounterVec(counter("remote_storage_lookups_total",
-			"Topics that were looked up, by their remote storage status."), []string{"status"}),
-		unknown: prometheus.NewCounterVec(counter("remote_storage_failures_total",
-			"Topics whose remote storage status could not be read, by reason."), []string{"reason"}),
+		statuses: counterBy("remote_storage_lookups_total",
+			"Topics that were looked up, by their remote storage status.", "status",
+			codec.RemoteStorageUnavailable, codec.RemoteStorageUnknown, codec.RemoteStorageDisabled, codec.RemoteStorageEnabled),
+		unknown: counterBy("remote_storage_failures_total",
+			"Topics whose remote storage status could not be read, by reason.", "reason", unknownReasons...),
 		fallbacks: prometheus.NewCounter(counter("remote_storage_fallbacks_total",
 			"Topics for which the last known status was used, at most 3 s old, because the lookup failed or took more than a second.")),
-		failures: prometheus.NewCounterVec(counter("node_dial_failures_total",
-			"Failed connection attempts to brokers, by node id. After 1,000 different nodes have failed, further nodes count as other."),
-			[]string{"node"}),
+		failures: counterBy("node_dial_failures_total",
+			"Failed connection attempts to brokers, by node id. After 1,000 different nodes have failed, further nodes count as other.",
+			"node", "other"),
 		failed: map[int32]struct{}{},
+		gauges: cacheMetrics(c),
 	}
-	m.failures.WithLabelValues("other")
-	m.gauges = append(cacheMetrics(c), c.Tiered)
-	// Create every series now, so that a rate includes its first increase.
 	for _, target := range []dialTarget{targetBootstrap, targetNode, targetAddress, targetService} {
 		for _, result := range []dialResult{dialConnected, dialFailed, dialRemembered, dialGaveUp, dialOwn, dialShortage} {
 			m.dials.WithLabelValues(string(target), string(result))
 		}
-	}
-	for _, result := range []string{"ok", "failed"} {
-		m.refreshes.WithLabelValues(result)
-	}
-	for _, why := range unknownReasons {
-		m.unknown.WithLabelValues(string(why))
-	}
-	for _, status := range []codec.RemoteStorage{
-		codec.RemoteStorageUnavailable, codec.RemoteStorageUnknown, codec.RemoteStorageDisabled, codec.RemoteStorageEnabled,
-	} {
-		m.statuses.WithLabelValues(status.String())
 	}
 	return m
 }
@@ -119,11 +120,11 @@ func newMetrics(c *Cluster) *metrics {
 // cacheMetrics are read from the node map, the logins and the statuses in memory.
 func cacheMetrics(c *Cluster) []prometheus.Collector {
 	gauge := func(name, help string, read func() float64) prometheus.Collector {
-		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Namespace: "tiergate", Subsystem: "upstream", Name: name, Help: help}, read)
+		return prometheus.NewGaugeFunc(prometheus.GaugeOpts(named(name, help)), read)
 	}
 	counter := func(name, help string, read func(cache.Counts) uint64) prometheus.Collector {
-		return prometheus.NewCounterFunc(prometheus.CounterOpts{Namespace: "tiergate", Subsystem: "upstream", Name: name, Help: help},
-			func() float64 { return float64(read(c.statuses.Counts())) })
+		return prometheus.NewCounterFunc(prometheus.CounterOpts(named(name, help)),
+			func() float64 { return float64(read(c.Storage.statuses.Counts())) })
 	}
 	return []prometheus.Collector{
 		gauge("nodes", "Brokers in the node map.", func() float64 { return float64(len(c.nodes.Snapshot())) }),
@@ -138,7 +139,7 @@ func cacheMetrics(c *Cluster) []prometheus.Collector {
 				return 0
 			}),
 		gauge("remote_storage_cache_entries", "Topics whose remote storage status is in memory.",
-			func() float64 { return float64(c.statuses.Len()) }),
+			func() float64 { return float64(c.Storage.statuses.Len()) }),
 		counter("remote_storage_cache_hits_total", "Remote storage statuses that were needed and found in memory.",
 			func(n cache.Counts) uint64 { return n.Hits }),
 		counter("remote_storage_cache_misses_total", "Remote storage statuses that were needed and not in memory, or too old.",
@@ -149,13 +150,13 @@ func cacheMetrics(c *Cluster) []prometheus.Collector {
 	}
 }
 
-func (m *metrics) register(r prometheus.Registerer) error {
+func (m *metrics) register(r prometheus.Registerer, tiered prometheus.Collector) error {
 	if r == nil {
 		return nil
 	}
 	var errs []error
-	counters := []prometheus.Collector{m.dials, m.refreshes, m.requests, m.statuses, m.unknown, m.fallbacks, m.failures}
-	for _, collector := range append(counters, m.gauges...) {
+	collectors := []prometheus.Collector{m.dials, m.refreshes, m.requests, m.statuses, m.unknown, m.fallbacks, m.failures, tiered}
+	for _, collector := range append(collectors, m.gauges...) {
 		errs = append(errs, r.Register(collector))
 	}
 	return errors.Join(errs...)

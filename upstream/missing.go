@@ -39,67 +39,59 @@ type missingNodes struct {
 }
 
 // Missing returns the missing brokers, sorted by node id. It never blocks.
-func (c *Cluster) Missing() []Missing {
-	c.missing.mu.Lock()
-	defer c.missing.mu.Unlock()
-	var all []Missing
-	for _, m := range c.missing.byID {
-		all = append(all, m)
-	}
-	slices.SortFunc(all, func(a, b Missing) int { return cmp.Compare(a.NodeID, b.NodeID) })
-	return all
-}
+func (c *Cluster) Missing() []Missing { return c.nodes.missing.sorted() }
 
-func (m *missingNodes) forget() {
+func (m *missingNodes) sorted() []Missing {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	clear(m.byID)
+	return slices.SortedFunc(maps.Values(m.byID), func(a, b Missing) int { return cmp.Compare(a.NodeID, b.NodeID) })
 }
 
-// Inherit copies the cluster id, the node map and the missing brokers from another Cluster for the same Kafka
-// cluster. Without that, c would never learn of a broker that is down when c starts. Once from is closed, c also
-// watches the sessions that from has dialed. Call Inherit before Start.
-func (c *Cluster) Inherit(from *Cluster) {
-	c.id.Store(from.id.Load())
-	c.foreign.servers.Store(from.foreign.servers.Load())
-	c.nodes.CopyFrom(&from.nodes)
-	c.routes = from.routes
-	c.routes.share(c)
-	from.missing.mu.Lock()
-	defer from.missing.mu.Unlock()
-	c.missing.byID = maps.Clone(from.missing.byID)
+// missingAddresses returns the addresses of the brokers that the last broker list did not name. Such
+// a broker is down or fenced, yet its port may still accept connections.
+func (m *nodeMap) missingAddresses() map[string]bool {
+	addresses := map[string]bool{}
+	for _, n := range m.Snapshot() {
+		if m.Missed(n.NodeID) > 0 {
+			addresses[n.Address()] = true
+		}
+	}
+	for _, gone := range m.missing.sorted() {
+		addresses[gone.Address()] = true
+	}
+	return addresses
 }
 
 // noteMissing records and logs the brokers that have gone missing or come back. Call it after the node map has
 // taken a broker list.
-func (c *Cluster) noteMissing(live []codec.Node) {
-	c.missing.mu.Lock()
-	defer c.missing.mu.Unlock()
-	now := c.now()
-	for id, m := range c.missing.byID {
-		about := []any{"node", id, "address", m.Address(), "after", now.Sub(m.Since).Round(time.Second).String()}
+func (m *nodeMap) noteMissing(live []codec.Node) {
+	m.missing.mu.Lock()
+	defer m.missing.mu.Unlock()
+	now := m.opts.Now()
+	for id, gone := range m.missing.byID {
+		about := []any{"node", id, "address", gone.Address(), "after", now.Sub(gone.Since).Round(time.Second).String()}
 		switch {
 		case slices.ContainsFunc(live, func(n codec.Node) bool { return n.NodeID == id }):
-			delete(c.missing.byID, id)
-			c.opts.Logger.Info("a broker is in the cluster's broker list again", about...)
-		case slices.ContainsFunc(live, func(n codec.Node) bool { return n.Address() == m.Address() }):
-			delete(c.missing.byID, id) // another broker has its place
-		case c.nodes.Missed(id) == 0 && now.Sub(m.Since) >= missingFor:
-			delete(c.missing.byID, id)
+			delete(m.missing.byID, id)
+			m.opts.Logger.Info("a broker is in the cluster's broker list again", about...)
+		case slices.ContainsFunc(live, func(n codec.Node) bool { return n.Address() == gone.Address() }):
+			delete(m.missing.byID, id) // another broker has its place
+		case m.Missed(id) == 0 && now.Sub(gone.Since) >= missingFor:
+			delete(m.missing.byID, id)
 		}
 	}
-	for _, n := range c.nodes.Snapshot() {
-		if len(c.missing.byID) == maxMissing {
+	for _, n := range m.Snapshot() {
+		if len(m.missing.byID) == maxMissing {
 			return
 		}
-		if _, known := c.missing.byID[n.NodeID]; known || c.nodes.Missed(n.NodeID) < missingLists {
+		if _, known := m.missing.byID[n.NodeID]; known || m.Missed(n.NodeID) < missingLists {
 			continue
 		}
-		if c.missing.byID == nil {
-			c.missing.byID = map[int32]Missing{}
+		if m.missing.byID == nil {
+			m.missing.byID = map[int32]Missing{}
 		}
-		c.missing.byID[n.NodeID] = Missing{n, now}
-		c.opts.Logger.Warn("a broker is missing from the cluster's broker list: it is down or was removed",
+		m.missing.byID[n.NodeID] = Missing{n, now}
+		m.opts.Logger.Warn("a broker is missing from the cluster's broker list: it is down or was removed",
 			"node", n.NodeID, "address", n.Address())
 	}
 }

@@ -20,7 +20,7 @@ func TestMissing(t *testing.T) {
 	list := func(want string, live ...codec.Node) {
 		t.Helper()
 		c.nodes.Sync(live, 1)
-		c.noteMissing(live)
+		c.nodes.noteMissing(live)
 		if got := fmt.Sprint(c.Missing()); got != want {
 			t.Fatalf("after a list of %v: %s is missing, want %s", live, got, want)
 		}
@@ -73,7 +73,7 @@ func TestMissingIsBounded(t *testing.T) {
 		}
 		for range missingLists {
 			c.nodes.Sync(live, 1)
-			c.noteMissing(live)
+			c.nodes.noteMissing(live)
 		}
 	}
 	if got, lines := len(c.Missing()), len(log.lines("a broker is missing")); got != maxMissing || lines != maxMissing {

@@ -47,7 +47,7 @@ func (n *nodeConn) Doubted(now time.Time) bool {
 	if n.confirmed || changes == n.agreed || now.Before(n.nextVerify) {
 		return false
 	}
-	if n.guessed || n.contradictedBy(n.routes.cluster.Load()) {
+	if n.guessed || n.contradictedBy(n.routes.current.Load()) {
 		return true
 	}
 	n.agreed = changes
@@ -55,12 +55,12 @@ func (n *nodeConn) Doubted(now time.Time) bool {
 }
 
 // contradictedBy reports whether the node map lacks the node at the dialed address, or has another node there too.
-func (n *nodeConn) contradictedBy(c *Cluster) bool {
-	node, known := c.nodes.Get(n.nodeID)
+func (n *nodeConn) contradictedBy(r *router) bool {
+	node, known := r.nodes.Get(n.nodeID)
 	if !known || node.Address() != n.address {
 		return true
 	}
-	return slices.ContainsFunc(c.nodes.Snapshot(), func(other codec.Node) bool {
+	return slices.ContainsFunc(r.nodes.Snapshot(), func(other codec.Node) bool {
 		return other.NodeID != node.NodeID && other.Port == node.Port && other.Host == node.Host
 	})
 }
@@ -68,18 +68,18 @@ func (n *nodeConn) contradictedBy(c *Cluster) bool {
 // Verify implements dialed.Node, and corrects the node map. A broker responds in order, so by then it has responded
 // to all earlier requests of the client.
 func (n *nodeConn) Verify(ctx context.Context, send dialed.RoundTrip, metadataVersion int16) (cause string) {
-	c := n.routes.cluster.Load()
+	r := n.routes.current.Load()
 	found := undecided
-	list, err := c.listBrokers(ctx, sessionBroker{send: send, formatter: c.formatter(), version: metadataVersion})
+	list, err := r.listBrokers(ctx, sessionBroker{send: send, formatter: r.formatter(), version: metadataVersion})
 	switch {
 	case err != nil:
-	case c.isForeign(list):
+	case r.identity.isForeign(list):
 		found = isOtherNode
 	default:
-		c.syncNodes(list.nodes, 0)
+		r.nodes.syncNodes(list.nodes, 0)
 		found = list.verdict(n.nodeID, n.address)
 	}
-	if found == undecided && n.guessed && n.isOnlyNodeAtIP(ctx, c, list) {
+	if found == undecided && n.guessed && n.isOnlyNodeAtIP(ctx, r, list) {
 		found = isNode
 	}
 
@@ -96,8 +96,8 @@ func (n *nodeConn) Verify(ctx context.Context, send dialed.RoundTrip, metadataVe
 
 // isOnlyNodeAtIP reports whether the node's address leads to the connection's IP address and port, and no other node's
 // does. That confirms a bootstrap server whose name differs from the one that it advertises.
-func (n *nodeConn) isOnlyNodeAtIP(ctx context.Context, c *Cluster, list listedBrokers) bool {
-	leadsHere := func(node codec.Node) bool { return slices.Contains(get(ctx, c.evidence.names, node.Address()), n.at) }
+func (n *nodeConn) isOnlyNodeAtIP(ctx context.Context, r *router, list listedBrokers) bool {
+	leadsHere := func(node codec.Node) bool { return slices.Contains(get(ctx, r.evidence.names, node.Address()), n.at) }
 	i := slices.IndexFunc(list.nodes, func(node codec.Node) bool { return node.NodeID == n.nodeID })
 	return i >= 0 && leadsHere(list.nodes[i]) && !slices.ContainsFunc(list.nodes, func(other codec.Node) bool {
 		return other.NodeID != n.nodeID && other.Port == list.nodes[i].Port && leadsHere(other)
@@ -106,21 +106,21 @@ func (n *nodeConn) isOnlyNodeAtIP(ctx context.Context, c *Cluster, list listedBr
 
 // Moved implements dialed.Node. It helps if the broker's machine is gone, so that nothing ends the connection.
 func (n *nodeConn) Moved() func(context.Context) (cause string) {
-	c := n.routes.cluster.Load()
-	node, known := c.nodes.Get(n.nodeID)
-	if !known || node.Address() == n.address || c.health.serving(n.route) {
+	r := n.routes.current.Load()
+	node, known := r.nodes.Get(n.nodeID)
+	if !known || node.Address() == n.address || r.health.serving(n.route) {
 		return nil
 	}
 
 	return func(ctx context.Context) string {
-		renamed := slices.Contains(get(ctx, c.evidence.names, node.Address()), n.at)
-		if renamed || !get(ctx, c.evidence.running, node) {
+		renamed := slices.Contains(get(ctx, r.evidence.names, node.Address()), n.at)
+		if renamed || !get(ctx, r.evidence.running, node) {
 			return ""
 		}
 
 		ctx, cancel := context.WithTimeout(ctx, silentAfter)
 		defer cancel()
-		if get(ctx, c.evidence.probes, n.route) {
+		if get(ctx, r.evidence.probes, n.route) {
 			return ""
 		}
 		return "nothing responds at this address, and the node responds at " + node.Address()
@@ -132,15 +132,15 @@ func (n *nodeConn) Node() (nodeID int32, address string) { return n.nodeID, n.ad
 
 // Refused implements Conn.
 func (n *nodeConn) Refused() func() {
-	return func() { n.routes.cluster.Load().metrics.nodeFailed(n.nodeID) }
+	return func() { n.routes.current.Load().metrics.nodeFailed(n.nodeID) }
 }
 
 // ClosedAtOnce implements dialed.Watched. A node that serves other connections is not unreachable.
 func (n *nodeConn) ClosedAtOnce(err error) error {
-	c := n.routes.cluster.Load()
+	r := n.routes.current.Load()
 	err = n.sessionConn.ClosedAtOnce(err)
-	if c.health.serving(n.route) {
+	if r.health.serving(n.route) {
 		return err
 	}
-	return c.unreachable(n.nodeID, err)
+	return r.unreachable(n.nodeID, err)
 }

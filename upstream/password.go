@@ -16,10 +16,10 @@ import (
 	"tiergate/upstream/login/lockout"
 )
 
-// ownPassword is the password or client secret of tiergate's own login. It is read for every login, so an edit of its file
+// Password is the password or client secret of tiergate's own login. It is read for every login, so an edit of its file
 // takes effect without a reload. A failed reload must leave a working login, so it can make the last accepted password
 // stand in for the file.
-type ownPassword struct {
+type Password struct {
 	read func() (string, error)
 
 	mu sync.Mutex
@@ -30,11 +30,11 @@ type ownPassword struct {
 }
 
 // watchPassword returns a copy of s whose logins use the returned password. s may be nil.
-func watchPassword(s *login.SASL) (*login.SASL, *ownPassword) {
+func watchPassword(s *login.SASL) (*login.SASL, *Password) {
 	if s == nil || s.Password == nil {
-		return s, &ownPassword{read: func() (string, error) { return "", nil }}
+		return s, &Password{read: func() (string, error) { return "", nil }}
 	}
-	p := &ownPassword{read: s.Password}
+	p := &Password{read: s.Password}
 	watched := *s
 	watched.Password = p.next
 	watched.OnAccepted = p.accept
@@ -42,7 +42,7 @@ func watchPassword(s *login.SASL) (*login.SASL, *ownPassword) {
 }
 
 // next returns the password for the next login.
-func (p *ownPassword) next() (string, error) {
+func (p *Password) next() (string, error) {
 	content, err := p.read()
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -52,7 +52,7 @@ func (p *ownPassword) next() (string, error) {
 	return content, err
 }
 
-func (p *ownPassword) accept(accepted string) {
+func (p *Password) accept(accepted string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if accepted != p.accepted {
@@ -61,34 +61,33 @@ func (p *ownPassword) accept(accepted string) {
 	}
 }
 
-// KeepPassword makes logins use the last accepted password in place of what its file has now. That lasts until the file
-// changes again, the kept password is refused, or ReleasePassword is called. It reads the file, and reports whether the
+// Keep makes logins use the last accepted password in place of what its file has now. That lasts until the file
+// changes again, the kept password is refused, or Release is called. It reads the file, and reports whether the
 // two differ.
-func (c *Cluster) KeepPassword() bool {
-	_, content, differs := c.password.changed()
+func (p *Password) Keep() bool {
+	_, content, differs := p.changed()
 	if !differs {
 		return false
 	}
-	c.password.mu.Lock()
-	defer c.password.mu.Unlock()
-	c.password.overruled = &content
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.overruled = &content
 	return true
 }
 
-// ReleasePassword ends the effect of KeepPassword. It never blocks.
-func (c *Cluster) ReleasePassword() {
-	c.password.mu.Lock()
-	defer c.password.mu.Unlock()
-	c.password.overruled = nil
+// Release ends the effect of Keep. It never blocks.
+func (p *Password) Release() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.overruled = nil
 }
 
 // releaseIfRefused gives a refused password up for good, because the brokers may have the file's password by now. A late
 // refusal of the file's password changes nothing.
-func (c *Cluster) releaseIfRefused(refused *lockout.Error) {
+func (p *Password) releaseIfRefused(refused *lockout.Error) {
 	if !refused.IsCurrent() {
 		return
 	}
-	p := c.password
 	current, _ := p.next()
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -99,17 +98,17 @@ func (c *Cluster) releaseIfRefused(refused *lockout.Error) {
 }
 
 // changed returns the last accepted password and the file's, if the two differ. A file that cannot be read counts as empty.
-func (p *ownPassword) changed() (accepted, content string, ok bool) {
+func (p *Password) changed() (accepted, content string, ok bool) {
 	content, _ = p.read()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.accepted, content, p.accepted != "" && p.accepted != content
 }
 
-// HasEditedPassword reports whether the file has another password than the last accepted one. Such a client may be failing
+// IsEdited reports whether the file has another password than the last accepted one. Such a client may be failing
 // although its settings work.
-func (c *Cluster) HasEditedPassword() bool {
-	_, _, ok := c.password.changed()
+func (p *Password) IsEdited() bool {
+	_, _, ok := p.changed()
 	return ok
 }
 
@@ -117,7 +116,7 @@ func (c *Cluster) HasEditedPassword() bool {
 // so after a failure it also tries the last accepted password.
 func (c *Cluster) CheckSettings(ctx context.Context) error {
 	err := c.BrokerList(ctx)
-	if accepted, _, ok := c.password.changed(); ok && err != nil {
+	if accepted, _, ok := c.Password.changed(); ok && err != nil {
 		_, err = c.tryPassword(ctx, accepted, c.loginAddresses()...)
 	}
 	return err
@@ -125,7 +124,7 @@ func (c *Cluster) CheckSettings(ctx context.Context) error {
 
 // loginAddresses returns the bootstrap servers, and then the other known brokers.
 func (c *Cluster) loginAddresses() []string {
-	addresses := c.seeds()
+	addresses := c.identity.seeds()
 	for _, node := range c.nodes.Snapshot() {
 		if !slices.Contains(addresses, node.Address()) {
 			addresses = append(addresses, node.Address())
@@ -138,13 +137,13 @@ func (c *Cluster) loginAddresses() []string {
 // the previous one still works. Open connections do not show that, because they have logged in already. It causes at most
 // one refused login for each of the two passwords, and respects their pauses. It blocks until ctx ends at the latest.
 func (c *Cluster) CheckPassword(ctx context.Context) error {
-	previous, changed, ok := c.password.changed()
+	previous, changed, ok := c.Password.changed()
 	if !ok || changed == "" {
 		return nil // Loading the configuration reports a file that cannot be read.
 	}
 	responding, err := c.tryPassword(ctx, changed, c.loginAddresses()...)
 	if err == nil {
-		c.password.accept(changed)
+		c.Password.accept(changed)
 	}
 	if !isRefusal(err) {
 		return nil
@@ -159,7 +158,7 @@ func (c *Cluster) CheckPassword(ctx context.Context) error {
 
 // tryPassword logs in at one address after the other, until the password is accepted or refused, and returns the last one.
 // It uses a cluster of its own, so that it gets no cached token, and its refusal does not count as one of the service client.
-func (c *Cluster) tryPassword(ctx context.Context, secret string, addresses ...string) (last string, err error) {
+func (c *connector) tryPassword(ctx context.Context, secret string, addresses ...string) (last string, err error) {
 	opts := c.opts
 	opts.Logger = nil
 	opts.Registerer = nil

@@ -50,7 +50,7 @@ func TestCheckOfAClientSecret(t *testing.T) {
 	}
 	valid.Store(new("second"))
 	inFile.Store(new("second"))
-	if err := c.CheckPassword(testContext(t)); err != nil || c.KeepPassword() {
+	if err := c.CheckPassword(testContext(t)); err != nil || c.Password.Keep() {
 		t.Errorf("a rotated secret: got %v, want it in use", err)
 	}
 }
@@ -73,12 +73,12 @@ func TestRefusedPasswordIsNotKept(t *testing.T) {
 		t.Fatalf("got %v, want a refusal", err)
 	}
 	fixture.Await(t, "the password is given up", func() bool {
-		accepted, _, _ := c.password.changed()
+		accepted, _, _ := c.Password.changed()
 		return accepted == ""
 	})
 
 	inFile.Store(new("second"))
-	if c.KeepPassword() {
+	if c.Password.Keep() {
 		t.Error("the refused password is kept")
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -39,17 +40,46 @@ const (
 	// statusPatience is how long to wait for the lookup of a topic that has a last known status. One hung broker
 	// must not delay -6.
 	statusPatience = time.Second
-	// warnEvery is the time between two warnings for one reason.
-	warnEvery = 10 * time.Minute
 )
 
+// Statuses looks up whether topics have remote storage, and remembers the results. It is safe for concurrent use.
+type Statuses struct {
+	opts         *Options
+	running      context.Context
+	client       *Client
+	loginFailure func(error) error
+	nodes        *nodeMap
+	metrics      *metrics
+
+	tiered     map[string]bool                             // Options.TieredTopics
+	statuses   *cache.Loading[string, codec.RemoteStorage] // by topic, as looked up
+	lastKnown  *cache.Loading[string, codec.RemoteStorage] // by topic, for when lookups fail; only Put and Get
+	system     *cache.Loading[string, codec.RemoteStorage] // one key: remoteStorageSystemEnable
+	lastDenied atomic.Pointer[deniedTopic]
+	warned     warnings[unknownReason]
+}
+
+func newStatuses(c *Cluster, bounds cache.Options) *Statuses {
+	s := &Statuses{
+		opts: &c.opts, running: c.running, client: c.client, loginFailure: c.lastingLoginFailure, nodes: c.nodes, metrics: c.metrics,
+		tiered: map[string]bool{},
+	}
+	for _, topic := range c.opts.TieredTopics {
+		s.tiered[topic] = true
+	}
+	s.system = cache.NewLoading(s.loadRemoteStorageSystem, bounds)
+	bounds.MaxEntries = c.opts.MaxTopics
+	s.statuses = cache.NewLoading(s.loadStatuses, bounds)
+	s.lastKnown = cache.NewLoading[string, codec.RemoteStorage](nil, bounds)
+	return s
+}
+
 // settled returns the status of a topic that needs no request.
-func (c *Cluster) settled(topic string) (status codec.RemoteStorage, ok bool) {
+func (s *Statuses) settled(topic string) (status codec.RemoteStorage, ok bool) {
 	if codec.NeverTiered(topic) {
 		return codec.RemoteStorageDisabled, true
 	}
-	_, listed := c.tiered[topic]
-	return codec.RemoteStorageEnabled, listed
+	return codec.RemoteStorageEnabled, s.tiered[topic]
 }
 
 // CachedRemoteStorage returns the status of a topic's remote storage if it was looked up
@@ -60,11 +90,11 @@ func (c *Cluster) settled(topic string) (status codec.RemoteStorage, ok bool) {
 // responses. Both miss changes that come from another tiergate, a direct client or a controller, and both would
 // buffer frames that now stream. Also, clients can send such requests without permission to change anything, so
 // drops would need a minimum interval. A status that expires within that interval needs no drops.
-func (c *Cluster) CachedRemoteStorage(topic string) codec.RemoteStorage {
-	if status, ok := c.settled(topic); ok {
+func (s *Statuses) CachedRemoteStorage(topic string) codec.RemoteStorage {
+	if status, ok := s.settled(topic); ok {
 		return status
 	}
-	status, _ := c.statuses.Get(topic)
+	status, _ := s.statuses.Get(topic)
 	return status
 }
 
@@ -77,22 +107,22 @@ func (c *Cluster) CachedRemoteStorage(topic string) codec.RemoteStorage {
 // otherwise. A failed lookup is cached for UnknownTTL.
 //
 // It keeps the strings of topics: they must not share memory with a read buffer.
-func (c *Cluster) ResolveRemoteStorage(ctx context.Context, topics []string) map[string]codec.RemoteStorage {
+func (s *Statuses) ResolveRemoteStorage(ctx context.Context, topics []string) map[string]codec.RemoteStorage {
 	result := make(map[string]codec.RemoteStorage, len(topics))
 	wanted := make([]string, 0, len(topics))
 	for _, topic := range topics {
-		if status, ok := c.settled(topic); ok {
+		if status, ok := s.settled(topic); ok {
 			result[topic] = status
 		} else {
 			wanted = append(wanted, topic)
 		}
 	}
-	got := c.lookUp(ctx, wanted)
+	got := s.lookUp(ctx, wanted)
 	for _, topic := range wanted {
 		result[topic] = got[topic]
-		if last := c.lastKnownStatus(topic); !got[topic].Known() && last.Known() {
+		if last := s.lastKnownStatus(topic); !got[topic].Known() && last.Known() {
 			result[topic] = last
-			c.metrics.fallbacks.Inc()
+			s.metrics.fallbacks.Inc()
 		}
 	}
 	return result
@@ -100,27 +130,27 @@ func (c *Cluster) ResolveRemoteStorage(ctx context.Context, topics []string) map
 
 // lookUp returns the statuses of topics. For topics with a last known status it waits for statusPatience, and for
 // the others until ctx ends. A topic that is missing from the result is unavailable.
-func (c *Cluster) lookUp(ctx context.Context, topics []string) map[string]codec.RemoteStorage {
+func (s *Statuses) lookUp(ctx context.Context, topics []string) map[string]codec.RemoteStorage {
 	brief, cancel := context.WithTimeout(ctx, statusPatience)
 	defer cancel()
 	// The errors are that a context ended, or that the cluster is closed.
-	got, err := c.statuses.Load(brief, topics)
+	got, err := s.statuses.Load(brief, topics)
 	if err == nil {
 		return got
 	}
 	var rest []string
 	for _, topic := range topics {
-		if _, ok := got[topic]; !ok && !c.lastKnownStatus(topic).Known() {
+		if _, ok := got[topic]; !ok && !s.lastKnownStatus(topic).Known() {
 			rest = append(rest, topic)
 		}
 	}
-	more, _ := c.statuses.Load(ctx, rest) // joins the lookups under way
+	more, _ := s.statuses.Load(ctx, rest) // joins the lookups under way
 	maps.Copy(got, more)
 	return got
 }
 
-func (c *Cluster) lastKnownStatus(topic string) codec.RemoteStorage {
-	status, _ := c.lastKnown.Get(topic)
+func (s *Statuses) lastKnownStatus(topic string) codec.RemoteStorage {
+	status, _ := s.lastKnown.Get(topic)
 	return status
 }
 
@@ -128,10 +158,10 @@ func (c *Cluster) lastKnownStatus(topic string) codec.RemoteStorage {
 // status is needed only when a later -5 returns no offset, which may mean that the topic has changed. So the
 // observation counts only as the last known status, and never replaces a lookup. The method never blocks, because
 // event loops call it. It keeps the strings.
-func (c *Cluster) ObserveRemoteStorage(topics []string) {
+func (s *Statuses) ObserveRemoteStorage(topics []string) {
 	for _, topic := range topics {
-		if _, ok := c.settled(topic); !ok {
-			c.lastKnown.Put(topic, codec.RemoteStorageEnabled, lastKnownTTL)
+		if _, ok := s.settled(topic); !ok {
+			s.lastKnown.Put(topic, codec.RemoteStorageEnabled, lastKnownTTL)
 		}
 	}
 }
@@ -168,19 +198,19 @@ type failedStatus struct {
 	err    error
 }
 
-// loadStatuses is the LoadFunc of Cluster.statuses.
-func (c *Cluster) loadStatuses(ctx context.Context, topics []string) map[string]cache.Loaded[codec.RemoteStorage] {
+// loadStatuses is the LoadFunc of Statuses.statuses.
+func (s *Statuses) loadStatuses(ctx context.Context, topics []string) map[string]cache.Loaded[codec.RemoteStorage] {
 	var (
 		mu         sync.Mutex
 		statuses   = make(map[string]codec.RemoteStorage, len(topics))
 		failures   []failedStatus
 		requesting errgroup.Group
-		requested  = c.now()
+		requested  = s.opts.Now()
 	)
 	requesting.SetLimit(requestsAtOnce)
 	for chunk := range slices.Chunk(topics, lookup.TopicsPerRequest) {
 		requesting.Go(func() error {
-			got, failed := c.requestTopics(ctx, chunk)
+			got, failed := s.requestTopics(ctx, chunk)
 			mu.Lock()
 			defer mu.Unlock()
 			maps.Copy(statuses, got)
@@ -189,33 +219,33 @@ func (c *Cluster) loadStatuses(ctx context.Context, topics []string) map[string]
 		})
 	}
 	_ = requesting.Wait() // no member returns an error
-	c.heedSystem(ctx, statuses)
-	c.countStatuses(statuses, failures)
-	return c.remember(requested, statuses, failures)
+	s.heedSystem(ctx, statuses)
+	s.countStatuses(statuses, failures)
+	return s.remember(requested, statuses, failures)
 }
 
 // remember decides how long the results of a lookup are used. The age of a status counts
 // from when the lookup began: a lookup that begins before a change of the topic and ends
 // after it must not be used for longer than StatusTTL after the change. A failure counts
 // from now, since the next lookup may take as long.
-func (c *Cluster) remember(
+func (s *Statuses) remember(
 	requested time.Time, statuses map[string]codec.RemoteStorage, failures []failedStatus,
 ) map[string]cache.Loaded[codec.RemoteStorage] {
-	age := c.now().Sub(requested)
+	age := s.opts.Now().Sub(requested)
 	loaded := make(map[string]cache.Loaded[codec.RemoteStorage], len(statuses))
 	for topic, status := range statuses {
 		if !status.Known() {
 			continue
 		}
-		loaded[topic] = cache.Loaded[codec.RemoteStorage]{Value: status, TTL: c.opts.StatusTTL - age}
-		c.lastKnown.Put(topic, status, lastKnownTTL-age)
+		loaded[topic] = cache.Loaded[codec.RemoteStorage]{Value: status, TTL: s.opts.StatusTTL - age}
+		s.lastKnown.Put(topic, status, lastKnownTTL-age)
 	}
 	for _, f := range failures {
-		ttl := c.opts.UnknownTTL
+		ttl := s.opts.UnknownTTL
 		if f.reason == reasonUnknownTopic {
 			// The topic is gone, or so new that this broker does not know it yet.
-			ttl = c.opts.StatusTTL - age
-			c.lastKnown.Put(f.topic, codec.RemoteStorageUnavailable, 0)
+			ttl = s.opts.StatusTTL - age
+			s.lastKnown.Put(f.topic, codec.RemoteStorageUnavailable, 0)
 		}
 		loaded[f.topic] = cache.Loaded[codec.RemoteStorage]{Value: statuses[f.topic], TTL: ttl}
 	}
@@ -224,10 +254,10 @@ func (c *Cluster) remember(
 
 // requestTopics requests from any broker the configs of at most lookup.TopicsPerRequest topics.
 // Every topic has a status in the result.
-func (c *Cluster) requestTopics(ctx context.Context, topics []string) (map[string]codec.RemoteStorage, []failedStatus) {
-	c.metrics.requests.Inc()
-	configs, err := lookup.TopicConfigs(ctx, c.client, topics, remoteStorageEnable, cleanupPolicy)
-	loginErr := c.lastingLoginFailure(err)
+func (s *Statuses) requestTopics(ctx context.Context, topics []string) (map[string]codec.RemoteStorage, []failedStatus) {
+	s.metrics.requests.Inc()
+	configs, err := lookup.TopicConfigs(ctx, s.client, topics, remoteStorageEnable, cleanupPolicy)
+	loginErr := s.loginFailure(err)
 	statuses := make(map[string]codec.RemoteStorage, len(topics))
 	var failures []failedStatus
 	for _, topic := range topics {
@@ -308,7 +338,7 @@ func errorReason(err error) unknownReason {
 // start while a topic has it (LogConfig.validateRemoteStorageOnlyIfSystemEnabled). It can occur only while brokers
 // are being reconfigured. So the topic's config is overruled only if all brokers have the setting off. The setting
 // is not requested unless a topic is enabled.
-func (c *Cluster) heedSystem(ctx context.Context, statuses map[string]codec.RemoteStorage) {
+func (s *Statuses) heedSystem(ctx context.Context, statuses map[string]codec.RemoteStorage) {
 	enabled := false
 	for _, status := range statuses {
 		enabled = enabled || status == codec.RemoteStorageEnabled
@@ -318,7 +348,7 @@ func (c *Cluster) heedSystem(ctx context.Context, statuses map[string]codec.Remo
 	}
 	ctx, cancel := context.WithTimeout(ctx, systemPatience)
 	defer cancel()
-	got, _ := c.system.Load(ctx, []string{remoteStorageSystemEnable}) // goes on, for the next time, when it is not there yet
+	got, _ := s.system.Load(ctx, []string{remoteStorageSystemEnable}) // goes on, for the next time, when it is not there yet
 	if got[remoteStorageSystemEnable] != codec.RemoteStorageDisabled {
 		return
 	}
@@ -329,16 +359,16 @@ func (c *Cluster) heedSystem(ctx context.Context, statuses map[string]codec.Remo
 	}
 }
 
-// loadRemoteStorageSystem is the LoadFunc of Cluster.system: it looks at one broker
+// loadRemoteStorageSystem is the LoadFunc of Statuses.system: it looks at one broker
 // after the other until one has tiered storage on, nearly always the first. It is
 // disabled only when all brokers have said so.
-func (c *Cluster) loadRemoteStorageSystem(ctx context.Context, keys []string) map[string]cache.Loaded[codec.RemoteStorage] {
-	_ = c.BrokerList(ctx) // without a list there is no broker: unavailable
-	nodes := c.nodes.Snapshot()
-	status, ttl := codec.RemoteStorageUnavailable, c.opts.UnknownTTL
+func (s *Statuses) loadRemoteStorageSystem(ctx context.Context, keys []string) map[string]cache.Loaded[codec.RemoteStorage] {
+	_ = s.nodes.brokerList(ctx, listRegular) // without a list there is no broker: unavailable
+	nodes := s.nodes.Snapshot()
+	status, ttl := codec.RemoteStorageUnavailable, s.opts.UnknownTTL
 	said := 0 // nodes that have it off
 	for _, node := range nodes {
-		got, why, err := brokerRemoteStorage(ctx, c.client.Broker(int(node.NodeID)), node.NodeID)
+		got, why, err := brokerRemoteStorage(ctx, s.client.Broker(int(node.NodeID)), node.NodeID)
 		if why == reasonDenied {
 			ttl = systemTTL // all would say so, and will again
 			break
@@ -350,7 +380,7 @@ func (c *Cluster) loadRemoteStorageSystem(ctx context.Context, keys []string) ma
 		if got == codec.RemoteStorageDisabled {
 			said++
 		}
-		c.opts.Logger.Debug("broker's tiered storage", "node", node.NodeID, remoteStorageSystemEnable, got, "error", err)
+		s.opts.Logger.Debug("broker's tiered storage", "node", node.NodeID, remoteStorageSystemEnable, got, "error", err)
 	}
 	if said > 0 && said == len(nodes) {
 		status, ttl = codec.RemoteStorageDisabled, systemTTL
@@ -369,62 +399,41 @@ func brokerRemoteStorage(ctx context.Context, broker kmsg.Requestor, nodeID int3
 }
 
 // countStatuses counts the results of a lookup, and logs its failures at a limited rate.
-func (c *Cluster) countStatuses(statuses map[string]codec.RemoteStorage, failures []failedStatus) {
+func (s *Statuses) countStatuses(statuses map[string]codec.RemoteStorage, failures []failedStatus) {
 	for _, status := range statuses {
-		c.metrics.statuses.WithLabelValues(status.String()).Inc()
+		s.metrics.statuses.WithLabelValues(status.String()).Inc()
 	}
-	if c.running.Err() != nil {
+	if s.running.Err() != nil {
 		return // closing: what failed says nothing
 	}
 	byReason := make(map[unknownReason][]failedStatus)
 	for _, f := range failures {
-		c.metrics.unknown.WithLabelValues(string(f.reason)).Inc()
+		s.metrics.unknown.WithLabelValues(string(f.reason)).Inc()
 		byReason[f.reason] = append(byReason[f.reason], f)
 	}
 	if denied := byReason[reasonDenied]; len(denied) > 0 {
-		c.lastDenied.Store(&deniedTopic{denied[0].topic, c.now()})
+		s.lastDenied.Store(&deniedTopic{denied[0].topic, s.opts.Now()})
 	}
 	for why, failed := range byReason {
-		c.warnUnknown(why, failed)
+		s.warnUnknown(why, failed)
 	}
 }
 
-func (c *Cluster) warnUnknown(why unknownReason, failed []failedStatus) {
+func (s *Statuses) warnUnknown(why unknownReason, failed []failedStatus) {
 	if why == reasonUnknownTopic {
 		return // a client requested a topic that is not there, which happens every day
 	}
-	if !c.warned.due(why) {
+	if !s.warned.due(why, s.opts.Now()) {
 		return
 	}
 	about := []any{"reason", string(why), "topics", len(failed), "first", failed[0].topic, "error", failed[0].err}
 	if why == reasonDenied {
 		about = append(about, "remedy", "grant DESCRIBE_CONFIGS on the topics to the service client (client id "+
-			c.opts.ClientID+"), or list the tiered ones under tiering.tiered_topics")
+			s.opts.ClientID+"), or list the tiered ones under tiering.tiered_topics")
 	}
 	response := "OFFSET_NOT_AVAILABLE"
 	if why.lasts() {
 		response = "UNKNOWN_SERVER_ERROR"
 	}
-	c.opts.Logger.Warn("not known whether topics are tiered; where that decides, the response to -6 is "+response, about...)
-}
-
-// warnings lets one warning per reason through in warnEvery.
-type warnings struct {
-	now  func() time.Time
-	mu   sync.Mutex
-	last map[unknownReason]time.Time
-}
-
-func (w *warnings) due(why unknownReason) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	now := w.now()
-	if last, ok := w.last[why]; ok && now.Sub(last) < warnEvery {
-		return false
-	}
-	if w.last == nil {
-		w.last = make(map[unknownReason]time.Time, len(unknownReasons))
-	}
-	w.last[why] = now
-	return true
+	s.opts.Logger.Warn("not known whether topics are tiered; where that decides, the response to -6 is "+response, about...)
 }

@@ -43,7 +43,7 @@ func wantStatuses(t *testing.T, got, want statuses) {
 
 func wantCached(t *testing.T, c *Cluster, topic string, want codec.RemoteStorage) {
 	t.Helper()
-	if got := c.CachedRemoteStorage(topic); got != want {
+	if got := c.Storage.CachedRemoteStorage(topic); got != want {
 		t.Fatalf("CachedRemoteStorage(%q) is %v, want %v", topic, got, want)
 	}
 }
@@ -117,7 +117,7 @@ func TestStatusesOfEveryKind(t *testing.T) {
 	for _, topic := range internal {
 		want[topic] = disabled
 	}
-	wantStatuses(t, c.ResolveRemoteStorage(testContext(t), wanted), want)
+	wantStatuses(t, c.Storage.ResolveRemoteStorage(testContext(t), wanted), want)
 	requested := []string{"bad name", "broken", "compacted", "compacted-too", "denied", "denied-too", "left-out", "local", "missing", "no-config", "no-policy", "odd", "tiered"}
 	k.wantRequested(t, requested)
 	for _, topic := range wanted {
@@ -165,7 +165,7 @@ func TestStatusesAreRemembered(t *testing.T) {
 	}
 	for i, step := range steps {
 		clock.pass(step.pass)
-		wantStatuses(t, c.ResolveRemoteStorage(testContext(t), topics), want)
+		wantStatuses(t, c.Storage.ResolveRemoteStorage(testContext(t), topics), want)
 		got := k.takeRequested()
 		if fmt.Sprint(got) != fmt.Sprint(append([][]string(nil), slices.DeleteFunc([][]string{step.requested}, func(s []string) bool { return s == nil })...)) {
 			t.Fatalf("step %d: requested %q, want %q", i, got, step.requested)
@@ -189,7 +189,7 @@ func TestManyTopicsInFewRequests(t *testing.T) {
 	}
 	// Fewer entries than topics: the response is whole all the same.
 	c := newTestCluster(t, Options{BootstrapServers: k.ListenAddrs(), MaxTopics: 100}, newClock().now)
-	wantStatuses(t, c.ResolveRemoteStorage(testContext(t), topics), want)
+	wantStatuses(t, c.Storage.ResolveRemoteStorage(testContext(t), topics), want)
 	var sizes []int
 	for _, requested := range k.takeRequested() {
 		sizes = append(sizes, len(requested))
@@ -198,7 +198,7 @@ func TestManyTopicsInFewRequests(t *testing.T) {
 	if !slices.Equal(sizes, []int{201, 500, 500}) {
 		t.Fatalf("requests of %v topics, want 500, 500 and 201", sizes)
 	}
-	if n := c.statuses.Len(); n != 100 {
+	if n := c.Storage.statuses.Len(); n != 100 {
 		t.Fatalf("%d statuses in memory, want 100", n)
 	}
 }
@@ -206,7 +206,7 @@ func TestManyTopicsInFewRequests(t *testing.T) {
 // wantResolved resolves one topic.
 func wantResolved(t *testing.T, c *Cluster, topic string, want codec.RemoteStorage) {
 	t.Helper()
-	if got := c.ResolveRemoteStorage(testContext(t), []string{topic})[topic]; got != want {
+	if got := c.Storage.ResolveRemoteStorage(testContext(t), []string{topic})[topic]; got != want {
 		t.Fatalf("%s is %v, want %v", topic, got, want)
 	}
 }
@@ -258,7 +258,7 @@ func TestStatusAgesFromWhenItWasAskedFor(t *testing.T) {
 	c := newTestCluster(t, Options{BootstrapServers: k.ListenAddrs()}, clock.now)
 	got := make(chan statuses, 1)
 	ctx := testContext(t)
-	go func() { got <- c.ResolveRemoteStorage(ctx, []string{"t"}) }()
+	go func() { got <- c.Storage.ResolveRemoteStorage(ctx, []string{"t"}) }()
 	<-k.arrived // and its response is made
 	k.set("false", "t")
 	clock.pass(time.Second - 1)
@@ -276,10 +276,10 @@ func TestProofsYieldToLookups(t *testing.T) {
 	k := newKafka(t)
 	k.set("false", "a")
 	c := newTestCluster(t, Options{BootstrapServers: k.ListenAddrs()}, newClock().now)
-	c.ObserveRemoteStorage([]string{"a"})
+	c.Storage.ObserveRemoteStorage([]string{"a"})
 	wantCached(t, c, "a", unavailable)
 	wantResolved(t, c, "a", disabled)
-	c.ObserveRemoteStorage([]string{"a"})
+	c.Storage.ObserveRemoteStorage([]string{"a"})
 	wantResolved(t, c, "a", disabled)
 }
 
@@ -292,8 +292,8 @@ func TestLastKnownStatus(t *testing.T) {
 	clock, registry := newClock(), prometheus.NewRegistry()
 	c := newTestCluster(t, Options{BootstrapServers: k.ListenAddrs(), TieredTopics: []string{"listed"}, Registerer: registry}, clock.now)
 	wantResolved(t, c, "looked-up", enabled)
-	c.ObserveRemoteStorage([]string{"proved", "listed", "__consumer_offsets"})
-	if n := c.lastKnown.Len(); n != 2 {
+	c.Storage.ObserveRemoteStorage([]string{"proved", "listed", "__consumer_offsets"})
+	if n := c.Storage.lastKnown.Len(); n != 2 {
 		t.Fatalf("%d topics remembered, want 2: what is settled without a lookup is not kept", n)
 	}
 	k.mu.Lock()
@@ -352,8 +352,8 @@ func TestHungBrokerDoesNotHoldKnownTopics(t *testing.T) {
 	<-k.arrived // it was requested, and has no response yet
 	got := make(chan statuses, 1)
 	ctx := testContext(t)
-	go func() { got <- c.ResolveRemoteStorage(ctx, []string{"known", "new"}) }()
-	eventually(t, "what is left of the wait", func() bool { return c.statuses.Counts().Joined == 2 })
+	go func() { got <- c.Storage.ResolveRemoteStorage(ctx, []string{"known", "new"}) }()
+	eventually(t, "what is left of the wait", func() bool { return c.Storage.statuses.Counts().Joined == 2 })
 	close(hold)
 	wantStatuses(t, <-got, statuses{"known": enabled, "new": enabled})
 }
@@ -367,14 +367,14 @@ func TestConcurrentCallersShareOneRequest(t *testing.T) {
 
 	impatient, giveUp := context.WithCancel(testContext(t))
 	first := make(chan statuses, 1)
-	go func() { first <- c.ResolveRemoteStorage(impatient, []string{"a"}) }()
+	go func() { first <- c.Storage.ResolveRemoteStorage(impatient, []string{"a"}) }()
 	<-k.arrived
 	results := make(chan statuses, 20)
 	ctx := testContext(t)
 	for range 20 {
-		go func() { results <- c.ResolveRemoteStorage(ctx, []string{"a"}) }()
+		go func() { results <- c.Storage.ResolveRemoteStorage(ctx, []string{"a"}) }()
 	}
-	eventually(t, "20 callers wait for the same topic", func() bool { return c.statuses.Counts().Joined >= 20 }) // again after statusPatience
+	eventually(t, "20 callers wait for the same topic", func() bool { return c.Storage.statuses.Counts().Joined >= 20 }) // again after statusPatience
 	giveUp()
 	wantStatuses(t, <-first, statuses{"a": unavailable})
 	close(k.hold)
@@ -409,8 +409,8 @@ func TestBrokersWithoutTieredStorage(t *testing.T) {
 				}
 			}
 			c := newTestCluster(t, Options{BootstrapServers: k.ListenAddrs()}, newClock().now)
-			_, _ = c.system.Load(testContext(t), []string{remoteStorageSystemEnable}) // a lookup waits for it for systemPatience only
-			wantStatuses(t, c.ResolveRemoteStorage(testContext(t), []string{"a", "b"}), test.want)
+			_, _ = c.Storage.system.Load(testContext(t), []string{remoteStorageSystemEnable}) // a lookup waits for it for systemPatience only
+			wantStatuses(t, c.Storage.ResolveRemoteStorage(testContext(t), []string{"a", "b"}), test.want)
 		})
 	}
 }
@@ -419,7 +419,7 @@ func TestStatusesOfACluster(t *testing.T) {
 	t.Run("that is down", func(t *testing.T) {
 		registry := prometheus.NewRegistry()
 		c := newTestCluster(t, Options{BootstrapServers: []string{refusing(t)}, Registerer: registry}, time.Now)
-		wantStatuses(t, c.ResolveRemoteStorage(testContext(t), []string{"a", "__consumer_offsets"}), statuses{"a": unavailable, "__consumer_offsets": disabled})
+		wantStatuses(t, c.Storage.ResolveRemoteStorage(testContext(t), []string{"a", "__consumer_offsets"}), statuses{"a": unavailable, "__consumer_offsets": disabled})
 		wantCounted(t, registry, "tiergate_upstream_remote_storage_failures_total", map[string]float64{"unreachable": 1})
 	})
 	t.Run("that is silent", func(t *testing.T) {
@@ -428,15 +428,15 @@ func TestStatusesOfACluster(t *testing.T) {
 		k.mute = true
 		registry := prometheus.NewRegistry()
 		c := newTestCluster(t, Options{BootstrapServers: k.ListenAddrs(), RequestTimeout: 100 * time.Millisecond, Registerer: registry}, time.Now)
-		wantStatuses(t, c.ResolveRemoteStorage(testContext(t), []string{"a"}), statuses{"a": unavailable})
+		wantStatuses(t, c.Storage.ResolveRemoteStorage(testContext(t), []string{"a"}), statuses{"a": unavailable})
 		wantCounted(t, registry, "tiergate_upstream_remote_storage_failures_total", map[string]float64{"timeout": 1})
 	})
 	t.Run("that refuses the login", func(t *testing.T) {
 		k := saslKafka(t)
 		refuseLogins(k, func(int32, string) bool { return true })
 		c := clusterWith(t, k, &login.SASL{Mechanism: login.Plain, Username: "tiergate", Password: password("wrong")})
-		wantStatuses(t, c.ResolveRemoteStorage(testContext(t), []string{"a"}), statuses{"a": unknown})
-		wantStatuses(t, c.ResolveRemoteStorage(testContext(t), []string{"b"}), statuses{"b": unknown})
+		wantStatuses(t, c.Storage.ResolveRemoteStorage(testContext(t), []string{"a"}), statuses{"a": unknown})
+		wantStatuses(t, c.Storage.ResolveRemoteStorage(testContext(t), []string{"b"}), statuses{"b": unknown})
 	})
 	t.Run("that wants a login", func(t *testing.T) {
 		k, err := reserved.NewCluster(t, kfake.EnableSASL(), kfake.Superuser("PLAIN", "tiergate", "secret"))
@@ -449,7 +449,7 @@ func TestStatusesOfACluster(t *testing.T) {
 		if err := c.BrokerList(testContext(t)); err == nil {
 			t.Fatal("a broker list without a login")
 		}
-		wantStatuses(t, c.ResolveRemoteStorage(testContext(t), []string{"a"}), statuses{"a": unknown})
+		wantStatuses(t, c.Storage.ResolveRemoteStorage(testContext(t), []string{"a"}), statuses{"a": unknown})
 		if remedies := log.lines("give the service client one with upstream.sasl"); len(remedies) != 1 {
 			t.Errorf("want one remedy in the log:\n%s", log.buf.String())
 		}
@@ -460,14 +460,14 @@ func TestStatusesOfACluster(t *testing.T) {
 		k.tiered("a")
 		for range 4 { // kgo begins at a random one
 			c := newTestCluster(t, Options{BootstrapServers: []string{refusing(t), refusing(t), k.ListenAddrs()[0]}}, time.Now)
-			wantStatuses(t, c.ResolveRemoteStorage(testContext(t), []string{"a"}), statuses{"a": enabled})
+			wantStatuses(t, c.Storage.ResolveRemoteStorage(testContext(t), []string{"a"}), statuses{"a": enabled})
 		}
 	})
 	t.Run("that is closed", func(t *testing.T) {
 		k := newKafka(t)
 		c := newTestCluster(t, Options{BootstrapServers: k.ListenAddrs(), TieredTopics: []string{"listed"}}, time.Now)
 		c.Close()
-		wantStatuses(t, c.ResolveRemoteStorage(testContext(t), []string{"a", "listed"}), statuses{"a": unavailable, "listed": enabled})
+		wantStatuses(t, c.Storage.ResolveRemoteStorage(testContext(t), []string{"a", "listed"}), statuses{"a": unavailable, "listed": enabled})
 		k.wantRequested(t)
 	})
 }
@@ -479,7 +479,7 @@ func TestCloseEndsALookUp(t *testing.T) {
 	c := newTestCluster(t, Options{BootstrapServers: k.ListenAddrs(), Logger: log.logger()}, time.Now)
 	got := make(chan statuses, 1)
 	ctx := testContext(t)
-	go func() { got <- c.ResolveRemoteStorage(ctx, []string{"a"}) }()
+	go func() { got <- c.Storage.ResolveRemoteStorage(ctx, []string{"a"}) }()
 	<-k.arrived
 	c.Close()
 	wantStatuses(t, <-got, statuses{"a": unavailable})
@@ -497,7 +497,7 @@ func TestRequestVersionIsTheBrokers(t *testing.T) {
 	k.system("true", "true", "true")
 	k.tiered("a")
 	c := newTestCluster(t, Options{BootstrapServers: k.ListenAddrs()}, newClock().now)
-	wantStatuses(t, c.ResolveRemoteStorage(testContext(t), []string{"a"}), statuses{"a": enabled})
+	wantStatuses(t, c.Storage.ResolveRemoteStorage(testContext(t), []string{"a"}), statuses{"a": enabled})
 	if !slices.Equal(k.versions, []int16{1}) {
 		t.Fatalf("DescribeConfigs versions %v, want 1", k.versions)
 	}

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"tiergate/cache"
 	"tiergate/codec"
 )
 
@@ -25,14 +24,14 @@ var (
 // locate returns an address at which a new connection reaches the cluster to serve. That is ours while it responds
 // anywhere. Otherwise it is another cluster, if that has provably replaced ours. found has the addresses that the
 // caller has just tried.
-func (c *Cluster) locate(ctx context.Context, found []destination) (string, error) {
-	ours := c.id.Load()
-	known := addressesOf(c.nodes.Snapshot())
-	found = append(found, c.search(ctx, slices.Concat(c.opts.BootstrapServers, known), found)...)
-	witness := c.foreign.reached.Load()
-	c.noteDestinations(found, witness)
+func (ident *identity) locate(ctx context.Context, found []destination) (string, error) {
+	ours := ident.id.Load()
+	known := addressesOf(ident.nodes.Snapshot())
+	found = append(found, ident.search(ctx, slices.Concat(ident.opts.BootstrapServers, known), found)...)
+	witness := ident.reached.Load()
+	ident.noteDestinations(found, witness)
 
-	for _, usable := range []func(destination) bool{c.reachesOnlyOurs, c.reachesOurs} {
+	for _, usable := range []func(destination) bool{ident.reachesOnlyOurs, ident.reachesOurs} {
 		if i := slices.IndexFunc(found, usable); i >= 0 {
 			return found[i].address, nil
 		}
@@ -47,21 +46,21 @@ func (c *Cluster) locate(ctx context.Context, found []destination) (string, erro
 			witness.identify(d, known)
 		}
 	}
-	address, list, proven := replacement(found, c.opts.BootstrapServers, known)
+	address, list, proven := replacement(found, ident.opts.BootstrapServers, known)
 	if !proven {
 		// What sessions reach during an outage says nothing about a broker that returns afterwards.
-		c.foreign.reached.Store(nil)
+		ident.reached.Store(nil)
 		return "", errNotReplaced
 	}
 	if needsWitness && witness.last.Sub(witness.first) < goneAfter {
 		return "", errNotReplaced
 	}
-	c.moveTo(ours, list)
+	ident.moveTo(ours, list)
 	return address, nil
 }
 
 // search tries the addresses that are not among tried, until one of them leads to our cluster.
-func (c *Cluster) search(ctx context.Context, addresses []string, tried []destination) []destination {
+func (ident *identity) search(ctx context.Context, addresses []string, tried []destination) []destination {
 	var untried []string
 	for _, address := range addresses {
 		if !slices.Contains(untried, address) && !slices.ContainsFunc(tried, func(d destination) bool { return d.address == address }) {
@@ -71,8 +70,8 @@ func (c *Cluster) search(ctx context.Context, addresses []string, tried []destin
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	return each(untried, func(address string) destination {
-		d := c.destinationOf(ctx, address)
-		if c.reachesOnlyOurs(d) {
+		d := ident.destinationOf(ctx, address)
+		if ident.reachesOnlyOurs(d) {
 			cancel()
 		}
 		return d
@@ -139,21 +138,15 @@ func addressesOf(nodes []codec.Node) []string {
 
 // moveTo makes another cluster ours, unless former is no longer ours. It forgets the former brokers, so that no client
 // reaches one that runs again.
-func (c *Cluster) moveTo(former *string, list listedBrokers) {
-	if *former == list.clusterID || !c.id.CompareAndSwap(former, &list.clusterID) {
+func (ident *identity) moveTo(former *string, list listedBrokers) {
+	if *former == list.clusterID || !ident.id.CompareAndSwap(former, &list.clusterID) {
 		return
 	}
-	var nodes cache.Nodes
-	nodes.Observe(list.nodes...)
-	c.nodes.CopyFrom(&nodes)
-	c.routes.lastReached.Purge()
-	c.routes.changes.Add(1)
-	c.missing.forget()
-	c.foreign.servers.Store(nil)
-	c.foreign.reached.Store(nil)
-	c.foreign.warnedAt.Store(nil)
-	c.foreign.named.Clear()
-	c.foreign.identified.Clear()
-	c.opts.Logger.Warn("the cluster was replaced: its brokers are gone, and tiergate now serves another cluster",
-		"former_cluster_id", *former, "cluster_id", list.clusterID, "nodes", describe(c.nodes.Snapshot()))
+	ident.nodes.replace(list.nodes)
+	ident.servers.Store(nil)
+	ident.reached.Store(nil)
+	ident.warned.forget()
+	ident.identified.Clear()
+	ident.opts.Logger.Warn("the cluster was replaced: its brokers are gone, and tiergate now serves another cluster",
+		"former_cluster_id", *former, "cluster_id", list.clusterID, "nodes", describe(ident.nodes.Snapshot()))
 }

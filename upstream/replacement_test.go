@@ -279,7 +279,7 @@ func TestNewClusterRefusesTheLogin(t *testing.T) {
 	first := p.launch("first", "a")
 	sasl := &login.SASL{Mechanism: login.Plain, Username: "user", Password: password("secret")}
 	p.serve(first, Options{BootstrapServers: p.addresses("af"), SASL: sasl})
-	if !p.hasList() {
+	if !p.nodes.hasList() {
 		t.Fatal("the first cluster refuses the login too")
 	}
 	first.Close()
@@ -384,5 +384,5 @@ func TestSuccessorChecksItsServers(t *testing.T) {
 	c := newTestCluster(t, Options{BootstrapServers: p.addresses("af"), Logger: p.log.logger()}, p.clock.now)
 	c.Resume(Served{first.clusterID, first.nodes})
 	c.Start(t.Context())
-	eventually(t, "the outdated server to be avoided", func() bool { return c.mayBeForeign(p.addresses("f")[0]) })
+	eventually(t, "the outdated server to be avoided", func() bool { return c.identity.mayBeForeign(p.addresses("f")[0]) })
 }

@@ -65,7 +65,7 @@ func TestBootstrapAvoidsBrokersThatDoNotRespond(t *testing.T) {
 		"silent to the service client": func(_ *testing.T, c *Cluster, bad, _ string) { c.silent.failed(bad, time.Minute) },
 		"fenced": func(t *testing.T, c *Cluster, bad, good string) {
 			c.ObserveNodes(nodeAt(t, 0, bad))
-			c.syncNodes([]codec.Node{nodeAt(t, 1, good)}, 1)
+			c.nodes.syncNodes([]codec.Node{nodeAt(t, 1, good)}, 1)
 		},
 		"closed to a session": func(t *testing.T, c *Cluster, bad, _ string) {
 			for {
@@ -81,7 +81,7 @@ func TestBootstrapAvoidsBrokersThatDoNotRespond(t *testing.T) {
 			c := newTestCluster(t, Options{BootstrapServers: []string{bad, good}}, newClock().now)
 			learn(t, c, bad, good)
 			for range 4 {
-				if got := c.firstBrokers(); !slices.Equal(got, []route{{address: good}, {address: bad}}) {
+				if got := c.router.firstBrokers(); !slices.Equal(got, []route{{address: good}, {address: bad}}) {
 					t.Fatalf("the servers are tried in the order %v, want %q first", got, good)
 				}
 			}

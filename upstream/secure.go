@@ -157,12 +157,12 @@ func sendPreamble(ctx context.Context, conn net.Conn, preamble []byte) error {
 }
 
 // explainer puts the errors of brokers that refuse the service client into plain words.
-func (c *Cluster) explainer() login.Explainer {
+func (c *connector) explainer() login.Explainer {
 	return login.Explainer{Names: c.opts.Names, Plaintext: c.opts.TLS == nil, SASL: c.opts.SASL, TLS: c.opts.Explain}
 }
 
 // Security returns how the service client connects to brokers.
-func (c *Cluster) Security() Security { return c.opts.Security }
+func (c *connector) Security() Security { return c.opts.Security }
 
 // Principal says who the service client is to brokers, and where that is set.
-func (c *Cluster) Principal() string { return c.explainer().Principal() }
+func (c *connector) Principal() string { return c.explainer().Principal() }

@@ -80,7 +80,7 @@ func TestServiceClientWithTLSAndSASL(t *testing.T) {
 			if err := c.Ready(); err != nil {
 				t.Error(err)
 			}
-			if got := c.ResolveRemoteStorage(testContext(t), []string{"orders"}); got["orders"] != enabled {
+			if got := c.Storage.ResolveRemoteStorage(testContext(t), []string{"orders"}); got["orders"] != enabled {
 				t.Errorf("statuses %v, want orders tiered", got)
 			}
 			for _, row := range c.Capabilities(testContext(t)) {

@@ -4,6 +4,7 @@
 package upstream
 
 import (
+	"maps"
 	"slices"
 
 	"tiergate/codec"
@@ -18,7 +19,7 @@ type Served struct {
 // Served returns the cluster id and the brokers of the last broker list. The id is empty if no response has had one.
 // It never blocks.
 func (c *Cluster) Served() Served {
-	id := c.id.Load()
+	id := c.identity.id.Load()
 	if id == nil {
 		return Served{}
 	}
@@ -31,9 +32,23 @@ func (c *Cluster) Resume(served Served) {
 	if served.ClusterID == "" {
 		return
 	}
-	c.id.Store(&served.ClusterID)
-	c.learn(served.Nodes)
+	c.identity.id.Store(&served.ClusterID)
+	c.nodes.learn(served.Nodes)
 	if len(c.opts.BootstrapServers) > 1 {
-		c.suspect() // The previous process may have avoided one of them.
+		c.identity.suspect() // The previous process may have avoided one of them.
 	}
+}
+
+// Inherit copies the cluster id, the node map and the missing brokers from another Cluster for the same Kafka
+// cluster. Without that, c would never learn of a broker that is down when c starts. Once from is closed, c also
+// watches the sessions that from has dialed. Call Inherit before Start.
+func (c *Cluster) Inherit(from *Cluster) {
+	c.identity.id.Store(from.identity.id.Load())
+	c.identity.servers.Store(from.identity.servers.Load())
+	c.nodes.CopyFrom(&from.nodes.Nodes)
+	c.nodes.routes = from.nodes.routes
+	c.nodes.routes.share(c.router)
+	from.nodes.missing.mu.Lock()
+	defer from.nodes.missing.mu.Unlock()
+	c.nodes.missing.byID = maps.Clone(from.nodes.missing.byID)
 }

@@ -11,12 +11,12 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/cache"
 	"tiergate/codec"
 	"tiergate/internal/output"
 	"tiergate/upstream/login/lockout"
@@ -30,15 +30,27 @@ const (
 	reasonsShown              = 5                                  // addresses in the text of a failed refresh
 )
 
+// connector opens tiergate's own connections, with their TLS and login, and sends requests to single addresses. It knows
+// nothing of node ids or cluster ids. It is safe for concurrent use.
+type connector struct {
+	opts        Options
+	now         func() time.Time
+	running     context.Context // ends at Cluster.Close
+	dialer      *dialer
+	health      *healthTable
+	silent      *silence
+	loginEvents lockout.Events
+}
+
 // newServiceClient makes a client that picks the version of every request from the
 // ApiVersions response of the broker it goes to (KIP-896: a fixed old version is
 // refused by newer brokers). It connects when the first request is made.
-func (c *Cluster) newServiceClient(servers ...string) (*kgo.Client, error) {
+func (c *connector) newServiceClient(servers ...string) (*kgo.Client, error) {
 	return c.newClientWith(servers)
 }
 
 // newClientWith is newServiceClient with further options, which overrule the usual ones.
-func (c *Cluster) newClientWith(servers []string, more ...kgo.Opt) (*kgo.Client, error) {
+func (c *connector) newClientWith(servers []string, more ...kgo.Opt) (*kgo.Client, error) {
 	authentication, err := c.authentication() // dialService does TLS
 	if err != nil {
 		return nil, err
@@ -47,7 +59,7 @@ func (c *Cluster) newClientWith(servers []string, more ...kgo.Opt) (*kgo.Client,
 }
 
 // anonymousOptions are those of a client without SASL.
-func (c *Cluster) anonymousOptions(servers ...string) []kgo.Opt {
+func (c *connector) anonymousOptions(servers ...string) []kgo.Opt {
 	return []kgo.Opt{
 		kgo.SeedBrokers(servers...),
 		kgo.ClientID(c.opts.ClientID),
@@ -104,54 +116,6 @@ func (l serviceLogger) Log(_ kgo.LogLevel, msg string, keyvals ...any) {
 	l.log.Debug("service client: "+msg, keyvals...)
 }
 
-// listKind says why the broker list is requested. Each kind shares its own result.
-type listKind string
-
-const (
-	listRegular listKind = "regular"
-	listRecheck listKind = "recheck" // a broker could not be dialed
-)
-
-// brokerList requests the broker list, or shares the outcome of a recent request of the same kind.
-func (c *Cluster) brokerList(ctx context.Context, kind listKind) error {
-	got, err := c.lists.Load(ctx, []listKind{kind})
-	if err != nil {
-		return fmt.Errorf("requesting the broker list: %w", err)
-	}
-	return got[kind]
-}
-
-// loadBrokerList is the LoadFunc of Cluster.lists. Success and failure are both shared.
-func (c *Cluster) loadBrokerList(ctx context.Context, kinds []listKind) map[listKind]cache.Loaded[error] {
-	kind, ttl := kinds[0], minRefresh
-	if kind == listRecheck {
-		ttl = recheckEvery
-	}
-	live, err := c.requestBrokerList(ctx)
-	switch {
-	case err == nil:
-		c.metrics.refreshes.WithLabelValues("ok").Inc()
-		// A recheck, or a list that a dial requests long before the next regular one, does not count against a
-		// broker that it lacks. Otherwise a broker that is down would be forgotten within seconds.
-		counts := 0
-		if now := c.now(); kind == listRegular && now.Sub(c.countedAt) >= c.opts.MetadataRefresh/2 {
-			c.countedAt, counts = now, 1
-		}
-		changed := c.syncNodes(live, counts)
-		c.listed.Store(true)
-		c.noteMissing(live)
-		if last := c.refusedBy.Swap(nil); last != nil || changed {
-			c.opts.Logger.Info("brokers of the cluster", "nodes", describe(c.nodes.Snapshot()))
-		}
-	case c.running.Err() == nil:
-		c.metrics.refreshes.WithLabelValues("failed").Inc()
-		if last := c.refusedBy.Swap(&err); last == nil {
-			c.opts.Logger.Warn("no broker list from the cluster; trying again until there is one", "error", err)
-		}
-	}
-	return map[listKind]cache.Loaded[error]{kind: {Value: err, TTL: ttl}}
-}
-
 func (c *Cluster) requestBrokerList(ctx context.Context) ([]codec.Node, error) {
 	contacts := c.dialer.contacts.Load()
 	list, err := c.listBrokers(ctx, c.client)
@@ -166,7 +130,7 @@ func (c *Cluster) requestBrokerList(ctx context.Context) ([]codec.Node, error) {
 }
 
 // brokerListOf returns the broker list as the broker at one address has it.
-func (c *Cluster) brokerListOf(ctx context.Context, address string) (listedBrokers, error) {
+func (c *connector) brokerListOf(ctx context.Context, address string) (listedBrokers, error) {
 	client, err := c.newServiceClient(address)
 	if err != nil {
 		return listedBrokers{}, err
@@ -184,7 +148,7 @@ type listedBrokers struct {
 // ErrNoBrokers is what a broker that is still starting can respond.
 var ErrNoBrokers = errors.New("no broker list: the response to a Metadata request names no broker")
 
-func (c *Cluster) listBrokers(ctx context.Context, from kmsg.Requestor) (listedBrokers, error) {
+func (c *connector) listBrokers(ctx context.Context, from kmsg.Requestor) (listedBrokers, error) {
 	resp, err := lookup.Metadata(ctx, from, []string{})
 	if err != nil {
 		return listedBrokers{}, fmt.Errorf("no broker list: %w", c.explain(err))
@@ -221,7 +185,7 @@ func IsLoginError(err error) bool { return errors.As(err, new(loginError)) }
 
 // explain replaces a failed dial or a timeout with the recent failures of all brokers. The service client reports
 // only the last broker that it tried, and after a timeout not even that one.
-func (c *Cluster) explain(err error) error {
+func (c *connector) explain(err error) error {
 	dial := errors.As(err, new(brokerDialError))
 	if tried := c.health.recentFailures(reasonsShown); len(tried) > 0 && (dial || errors.Is(err, context.DeadlineExceeded)) {
 		return listed(tried)
@@ -236,4 +200,32 @@ const maxDescribed = 30
 func describe(nodes []codec.Node) string {
 	texts := output.Texts(nodes, func(n codec.Node) string { return strconv.Itoa(int(n.NodeID)) + "=" + n.Address() })
 	return output.First(texts, maxDescribed, " ")
+}
+
+// warnEvery is the time between two warnings for one reason.
+const warnEvery = 10 * time.Minute
+
+// warnings lets one warning for each key through in warnEvery. The zero value is ready.
+type warnings[K comparable] struct {
+	mu   sync.Mutex
+	last map[K]time.Time
+}
+
+func (w *warnings[K]) due(key K, now time.Time) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if last, ok := w.last[key]; ok && now.Sub(last) < warnEvery {
+		return false
+	}
+	if w.last == nil {
+		w.last = map[K]time.Time{}
+	}
+	w.last[key] = now
+	return true
+}
+
+func (w *warnings[K]) forget() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	clear(w.last)
 }

@@ -31,16 +31,16 @@ type sessionConn struct {
 	routes *routes
 }
 
-func (c *Cluster) forSession(conn net.Conn) *sessionConn {
-	return &sessionConn{brokerConn: conn.(*brokerConn), routes: c.routes}
+func (r *router) forSession(conn net.Conn) *sessionConn {
+	return &sessionConn{brokerConn: conn.(*brokerConn), routes: r.nodes.routes}
 }
 
 // Responded implements dialed.Watched.
-func (s *sessionConn) Responded() { s.routes.cluster.Load().health.responded(s.brokerConn) }
+func (s *sessionConn) Responded() { s.routes.current.Load().health.responded(s.brokerConn) }
 
 // ClosedAtOnce implements dialed.Watched.
 func (s *sessionConn) ClosedAtOnce(err error) error {
-	health := s.routes.cluster.Load().health
+	health := s.routes.current.Load().health
 	// Until a broker has responded, the error of a TLS handshake already names the most likely cause.
 	if errors.Is(err, tcp.ErrClosedAtOnce) || health.reachedAt.Load() != nil {
 		err = fmt.Errorf("%w; %s", err, closeCauses)
@@ -54,9 +54,9 @@ type bootstrapConn struct{ *sessionConn }
 
 // forBootstrap returns a connection that may be replaced, unless its route has failed lately and serves nobody. Such a
 // route is dialed only if there is no better one, so more dials would only add load to brokers that are in trouble.
-func (c *Cluster) forBootstrap(conn net.Conn) net.Conn {
-	s := c.forSession(conn)
-	if c.health.failure(s.route, retryLast) != nil && !c.health.serving(s.route) {
+func (r *router) forBootstrap(conn net.Conn) net.Conn {
+	s := r.forSession(conn)
+	if r.health.failure(s.route, retryLast) != nil && !r.health.serving(s.route) {
 		return s
 	}
 	return bootstrapConn{s}
@@ -64,13 +64,13 @@ func (c *Cluster) forBootstrap(conn net.Conn) net.Conn {
 
 // Redial implements dialed.Replaceable.
 func (b bootstrapConn) Redial(ctx context.Context) (net.Conn, error) {
-	return b.routes.cluster.Load().DialBootstrap(ctx)
+	return b.routes.current.Load().dialBootstrap(ctx)
 }
 
 // AwaitFrozen implements dialed.Replaceable. A broker is frozen if it serves nobody while another broker responds.
 // So a client waits for a busy broker, as it would without tiergate.
 func (b bootstrapConn) AwaitFrozen(ctx context.Context) dialed.Func {
-	h := b.routes.cluster.Load().health.of(b.route)
+	h := b.routes.current.Load().health.of(b.route)
 	h.waiting.Add(1)
 	defer h.waiting.Add(-1)
 
@@ -78,22 +78,22 @@ func (b bootstrapConn) AwaitFrozen(ctx context.Context) dialed.Func {
 		if program.Sleep(ctx, pause) != nil {
 			return nil
 		}
-		c := b.routes.cluster.Load()
-		if c.health.serving(b.route) {
+		r := b.routes.current.Load()
+		if r.health.serving(b.route) {
 			continue
 		}
 
-		other, found := c.respondingOtherThan(ctx, b.route)
-		if !found || c.health.serving(b.route) {
+		other, found := r.respondingOtherThan(ctx, b.route)
+		if !found || r.health.serving(b.route) {
 			continue
 		}
-		c.health.tryLast(b.route, route{address: b.address})
+		r.health.tryLast(b.route, route{address: b.address})
 		return func(ctx context.Context) (net.Conn, error) {
-			conn, err := c.dialer.dialResolved(ctx, other, c.opts.Own)
+			conn, err := r.dialer.dialResolved(ctx, other, r.opts.Own)
 			if err != nil {
-				return c.DialBootstrap(ctx)
+				return r.dialBootstrap(ctx)
 			}
-			return c.forBootstrap(conn), nil
+			return r.forBootstrap(conn), nil
 		}
 	}
 }
@@ -101,14 +101,14 @@ func (b bootstrapConn) AwaitFrozen(ctx context.Context) dialed.Func {
 var errNoResponse = errors.New("no response")
 
 // respondingOtherThan returns a route to another broker that has just responded on a new connection.
-func (c *Cluster) respondingOtherThan(ctx context.Context, silent route) (route, bool) {
-	others := c.alternatives(ctx, silent)
+func (r *router) respondingOtherThan(ctx context.Context, silent route) (route, bool) {
+	others := r.alternatives(ctx, silent)
 	if len(others) == 0 {
 		return route{}, false
 	}
 
 	_, winner, _ := race(ctx, others, neverBusy, func(ctx context.Context, i int) (net.Conn, error) {
-		if !get(ctx, c.evidence.probes, others[i]) {
+		if !get(ctx, r.evidence.probes, others[i]) {
 			return nil, errNoResponse
 		}
 		return nil, nil // The probe has closed its connection.
@@ -123,12 +123,12 @@ func (c *Cluster) respondingOtherThan(ctx context.Context, silent route) (route,
 func neverBusy(route) bool { return false }
 
 // alternatives leaves out the brokers that let clients wait too, since a probe would only add to their load.
-func (c *Cluster) alternatives(ctx context.Context, silent route) []route {
+func (r *router) alternatives(ctx context.Context, silent route) []route {
 	var others []route
-	for _, server := range c.firstBrokers() {
-		for _, at := range get(ctx, c.evidence.names, server.address) {
+	for _, server := range r.firstBrokers() {
+		for _, at := range get(ctx, r.evidence.names, server.address) {
 			way := route{address: server.address, at: at}
-			if way == silent || slices.Contains(others, way) || c.health.of(way).waiting.Load() > 0 {
+			if way == silent || slices.Contains(others, way) || r.health.of(way).waiting.Load() > 0 {
 				continue
 			}
 			others = append(others, way)

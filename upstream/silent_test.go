@@ -68,7 +68,7 @@ func TestSilentBrokerIsAvoided(t *testing.T) {
 		topics++
 		topic := strconv.Itoa(topics)
 		k.tiered(topic)
-		return c.ResolveRemoteStorage(ctx, []string{topic})[topic]
+		return c.Storage.ResolveRemoteStorage(ctx, []string{topic})[topic]
 	}
 	own := func(ctx context.Context, node int32) error {
 		_, _, err := brokerRemoteStorage(ctx, other.Broker(int(node)), node)

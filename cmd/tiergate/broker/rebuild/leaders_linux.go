@@ -189,7 +189,7 @@ func (p *redirection) standIn(ctx context.Context, l *leader, k *keys) error {
 	e := proxy.Endpoint{
 		Listener: "rebuild", Broker: fmt.Sprintf("node %d", l.node.NodeID),
 		Rules:         &rewrite.Rules{ReplicaBootstrap: rewrite.ReplicaBootstrapRequested, TrustMetadataManager: p.trustMetadataManager},
-		RemoteStorage: p.cluster.Cluster, Brokers: p.cluster.Cluster, Mover: l,
+		RemoteStorage: p.cluster.Storage, Brokers: p.cluster.Cluster, Mover: l,
 		Dial: func(ctx context.Context) (net.Conn, error) {
 			conn, err := redirect.Dial(ctx, l.to)
 			if err != nil {

@@ -45,7 +45,7 @@ func listTopics(ctx context.Context, of *clusters.Cluster, client survey.Client)
 		}
 	}
 	known.untiered = map[string]bool{}
-	for name, storage := range of.Brokers.ResolveRemoteStorage(ctx, known.topics) {
+	for name, storage := range of.Brokers.Storage.ResolveRemoteStorage(ctx, known.topics) {
 		known.untiered[name] = storage == codec.RemoteStorageDisabled
 	}
 

@@ -39,7 +39,7 @@ func (b Cluster) computes() bool {
 
 // probeConfigs lists the topics only if it has seen a denial, because the status page calls it again and again.
 func probeConfigs(ctx context.Context, of *clusters.Cluster) (a configAccess) {
-	a.limited, a.denied = of.Brokers.DeniedConfigs(ctx)
+	a.limited, a.denied = of.Brokers.Storage.DeniedConfigs(ctx)
 	if a.limited {
 		a.list(ctx, of)
 	}

@@ -158,7 +158,7 @@ func newMonitor(of config.NamedCluster, to *upstream.Cluster, log *slog.Logger, 
 		Topics: texts(of.Monitor.Topics), ExcludeTopics: texts(of.Monitor.ExcludeTopics), Uploads: uploads,
 		Client: client, Interval: time.Duration(of.Monitor.Interval), MaxPartitions: of.Monitor.MaxPartitions,
 		OverdueAfter: time.Duration(of.Monitor.OverdueAfter), FetchBudget: int64(of.Monitor.FetchBudget),
-		ByTopic: of.Monitor.Series == config.SeriesTopic, RemoteStorage: to, Logger: log, Registerer: metrics,
+		ByTopic: of.Monitor.Series == config.SeriesTopic, RemoteStorage: to.Storage, Logger: log, Registerer: metrics,
 	})
 }
 

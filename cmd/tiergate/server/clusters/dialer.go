@@ -58,14 +58,16 @@ func (d *dialer) ObserveBrokers(clusterID string, brokers []codec.Node) bool {
 func (d *dialer) ObserveNodes(named ...codec.Node) { d.brokers().ObserveNodes(named...) }
 
 func (d *dialer) CachedRemoteStorage(topic string) codec.RemoteStorage {
-	return d.brokers().CachedRemoteStorage(topic)
+	return d.brokers().Storage.CachedRemoteStorage(topic)
 }
 
 func (d *dialer) ResolveRemoteStorage(ctx context.Context, topics []string) map[string]codec.RemoteStorage {
-	return d.brokers().ResolveRemoteStorage(ctx, topics)
+	return d.brokers().Storage.ResolveRemoteStorage(ctx, topics)
 }
 
-func (d *dialer) ObserveRemoteStorage(topics []string) { d.brokers().ObserveRemoteStorage(topics) }
+func (d *dialer) ObserveRemoteStorage(topics []string) {
+	d.brokers().Storage.ObserveRemoteStorage(topics)
+}
 
 // Package proxy finds these methods at run time, so the compiler checks them here.
 var (

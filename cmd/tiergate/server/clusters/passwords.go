@@ -34,7 +34,7 @@ func (s *Set) checkPasswords(ctx context.Context, next *config.Config) error {
 // or upgrade, because the passwords are a part of the configuration that stays in use.
 func (s *Set) KeepPasswords(log *slog.Logger) {
 	for _, c := range s.Clusters {
-		if c.Brokers.KeepPassword() {
+		if c.Brokers.Password.Keep() {
 			logOf(log, c.NamedCluster).Warn("the previous password stays in use until it is refused, its file changes again, or a reload succeeds")
 		}
 	}
@@ -42,6 +42,6 @@ func (s *Set) KeepPasswords(log *slog.Logger) {
 
 func (s *Set) releasePasswords() {
 	for _, c := range s.Clusters {
-		c.Brokers.ReleasePassword()
+		c.Brokers.Password.Release()
 	}
 }

@@ -174,7 +174,7 @@ func (s *Set) reachable(ctx context.Context, old *Set) error {
 	previous := func(c *Cluster) *Cluster { return old.find(func(o *Cluster) bool { return o.Name == c.Name }) }
 	errs := s.List(ctx, func(c *Cluster) bool {
 		before := previous(c)
-		return before != nil && before.Client != c.Client && (before.Brokers.Ready() == nil || before.Brokers.HasEditedPassword())
+		return before != nil && before.Client != c.Client && (before.Brokers.Ready() == nil || before.Brokers.Password.IsEdited())
 	})
 
 	// A client stays ready for a while after it has lost its brokers, so only a request shows what it can do now.

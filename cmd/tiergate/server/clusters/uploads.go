@@ -43,7 +43,7 @@ func UploadsOf(mode rewrite.PendingUpload, current func() *upstream.Cluster) pro
 		return nil
 	}
 	storage := func(ctx context.Context, topics []string) map[string]codec.RemoteStorage {
-		return current().ResolveRemoteStorage(ctx, topics)
+		return current().Storage.ResolveRemoteStorage(ctx, topics)
 	}
 	return uploads{storage, func() tieredOffsets { return current().Tiered }}
 }
