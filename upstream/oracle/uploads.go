@@ -18,14 +18,6 @@ import (
 // Brokers of Kafka 3.6 to 3.8 lack -5, so this file finds that offset in their metadata topic. It shares the parser of the
 // records with the proxy, but neither the proxy's reader nor its index.
 
-const (
-	// parallelSources partitions of the metadata topic are read at a time, and each keeps up to maxSegments segments. That
-	// needs at most 150 MB.
-	parallelSources, maxSegments = 4, 250_000
-	// sourceTries is low, because Compare has further rounds.
-	sourceTries = 3
-)
-
 // readUploads reads the metadata topic up to its present end, and sets the uploads of the partitions.
 func (c *Cluster) readUploads(ctx context.Context, parts []*comparison) {
 	if len(parts) == 0 {
@@ -47,8 +39,7 @@ func (c *Cluster) readUploads(ctx context.Context, parts []*comparison) {
 		}
 	}
 	reader := remotemetadata.Reader{
-		Cluster: c.Broker(-1), Broker: c.Broker,
-		Timeout: requestTime, Pause: firstPause, Tries: sourceTries, Parallel: parallelSources, MaxSegments: maxSegments,
+		Cluster: c.Broker(-1), Broker: c.Broker, Timeout: requestTime, Pause: firstPause,
 		OnProgress: func(read, total int) {
 			c.OnProgress(fmt.Sprintf("%s, at record %d of %d", codec.RemoteLogMetadata, read, total))
 		},

@@ -249,7 +249,7 @@ func (f *Follower) describe(ctx context.Context, client *kgo.Client) (topic Topi
 		if err := f.opts.CheckCluster(resp); err != nil {
 			return Topic{}, foreignError{err}
 		}
-		topic, err = topicIn(resp)
+		topic, err = TopicIn(resp)
 	}
 	switch {
 	case errors.Is(err, ErrNoTopic):

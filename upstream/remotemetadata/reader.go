@@ -30,7 +30,8 @@ import (
 // ErrNoLeader means that no broker can serve a partition of the metadata topic.
 var ErrNoLeader = errors.New("it has no leader")
 
-// Reader has the connections and the limits of a read. All fields but AllowsLostHead must be set.
+// Reader has the connections and the limits of a read. The defaults keep its memory below about 150 MB. The other fields
+// but AllowsLostHead must be set.
 type Reader struct {
 	// Cluster is asked for the new leader after a request has failed.
 	Cluster kmsg.Requestor
@@ -40,12 +41,12 @@ type Reader struct {
 	// Timeout bounds one request, and Pause is the time before the next try.
 	Timeout, Pause time.Duration
 	// Tries is how often in a row a partition of the metadata topic may fail. Its leader may be changing, and a quota
-	// throttles single responses.
+	// throttles single responses. Default: 3.
 	Tries int
-	// Parallel is how many partitions of the metadata topic are read at a time.
+	// Parallel is how many partitions of the metadata topic are read at a time. Default: 4.
 	Parallel int
 	// MaxSegments bounds the memory for each of them, at about 150 bytes for a segment. If there are more segments, the
-	// records are read again for half of the wanted partitions at a time.
+	// records are read again for half of the wanted partitions at a time. Default: 250,000.
 	MaxSegments int
 	// AllowsLostHead reads what is left of a partition whose first records are deleted, as by a limited retention, instead of
 	// failing with ErrHeadLost. Older segments are missing then. The others are right, because a deletion follows its segment.
@@ -113,7 +114,7 @@ func (r *Reader) Read(ctx context.Context, topic Topic, wanted []Wanted) {
 	lookups.Wait()
 
 	var readers errgroup.Group
-	readers.SetLimit(r.Parallel)
+	readers.SetLimit(cmp.Or(r.Parallel, 4))
 	for _, from := range sources {
 		readers.Go(func() error {
 			if from.err != nil {
@@ -131,7 +132,7 @@ func (r *Reader) Read(ctx context.Context, topic Topic, wanted []Wanted) {
 func sourcesOf(topic Topic, wanted []Wanted) (sources []*source) {
 	bySource := map[int32][]Wanted{}
 	for _, w := range wanted {
-		index := tiered.MetadataPartition(w.TopicID, w.Partition, len(topic.Sources))
+		index := topic.SourceOf(ID{w.TopicID, w.Partition})
 		bySource[index] = append(bySource[index], w)
 	}
 	for i, id := range topic.partitions() {
@@ -172,7 +173,7 @@ func (r *reading) boundsOf(ctx context.Context, from *source) (start, end int64,
 
 // collect reads a source from its beginning, for some of the partitions that it describes.
 func (r *reading) collect(ctx context.Context, from *source, wanted []Wanted) {
-	segments := tiered.NewSegments(r.MaxSegments)
+	segments := tiered.NewSegments(cmp.Or(r.MaxSegments, 250_000))
 	for _, w := range wanted {
 		segments.Choose(w.TopicID, w.Partition)
 		segments.Ignore(w.TopicID, w.Partition, w.From)
@@ -242,7 +243,7 @@ func (r *reading) retry(ctx context.Context, from *source, f func(leader kmsg.Re
 			return ErrNoLeader
 		}
 		err := f(limited{leader, r.Timeout})
-		if err == nil || isLasting(err) || try >= r.Tries || program.Sleep(ctx, r.Pause) != nil {
+		if err == nil || isLasting(err) || try >= cmp.Or(r.Tries, 3) || program.Sleep(ctx, r.Pause) != nil {
 			return err
 		}
 		if from.Presumed {

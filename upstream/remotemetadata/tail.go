@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -57,7 +58,9 @@ type recent struct {
 }
 
 // SingleReplica reports whether a partition of the topic had only one replica at the last Read.
-func (t *Tail) SingleReplica() bool { return t.topic.SingleReplica }
+func (t *Tail) SingleReplica() bool {
+	return slices.ContainsFunc(t.topic.Sources, func(s Source) bool { return s.Replicas == 1 })
+}
 
 // Copies returns the latest copies of a partition, or the zero value if it has no recent records. ok is false if the last
 // Read could not tell.
@@ -65,16 +68,12 @@ func (t *Tail) Copies(id ID) (_ Copies, ok bool) {
 	if len(t.sources) == 0 {
 		return Copies{}, false
 	}
-	of := t.sources[t.sourceOf(id)]
+	of := t.sources[t.topic.SourceOf(id)]
 	if of == nil || !of.current {
 		return Copies{}, false
 	}
 	copies, found := of.copies[id]
 	return copies, found || of.deep
-}
-
-func (t *Tail) sourceOf(id ID) int32 {
-	return tiered.MetadataPartition(id.Topic, id.Partition, len(t.topic.Sources))
 }
 
 // Read continues where the last call has ended. wanted yields the partitions, and whether each is wanted in depth. Read
@@ -95,7 +94,7 @@ func (t *Tail) Read(ctx context.Context, cluster kmsg.Requestor, broker func(nod
 
 	needed, byLeader := map[int32]*recent{}, map[int32][]*recent{}
 	for id, deep := range wanted {
-		index := t.sourceOf(id)
+		index := t.topic.SourceOf(id)
 		if needed[index] == nil {
 			needed[index] = cmp.Or(t.sources[index], &recent{source: lookup.Partition{Topic: codec.RemoteLogMetadata, Index: index}})
 			leader := topic.Sources[index].Leader

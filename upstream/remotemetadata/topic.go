@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/cache/tiered"
 	"tiergate/codec"
 	"tiergate/upstream/lookup"
 )
@@ -27,14 +28,14 @@ type Topic struct {
 	ID [16]byte
 	// Sources has each partition of the topic at its index.
 	Sources []Source
-	// SingleReplica is true if a partition has only one replica.
-	SingleReplica bool
 }
 
 // Source says where one partition of the metadata topic is read.
 type Source struct {
 	// Leader is a node id; -1: none.
 	Leader int32
+	// Replicas counts its replicas, or is 0 if that is not known.
+	Replicas int
 	// Presumed means that Leader is still a follower, which the controller is expected to elect.
 	Presumed bool
 	// Local is read instead of a leader, unless it is nil.
@@ -54,14 +55,15 @@ func Describe(ctx context.Context, cluster kmsg.Requestor) (Topic, error) {
 	if err != nil {
 		return Topic{}, err
 	}
-	topic, err := topicIn(resp)
+	topic, err := TopicIn(resp)
 	if err != nil && !errors.Is(err, ErrNoTopic) {
 		err = fmt.Errorf("%s: %w", codec.RemoteLogMetadata, err)
 	}
 	return topic, err
 }
 
-func topicIn(resp *kmsg.MetadataResponse) (Topic, error) {
+// TopicIn returns the topic in the response to a Metadata request for it alone. Only ErrNoTopic names the topic.
+func TopicIn(resp *kmsg.MetadataResponse) (Topic, error) {
 	if len(resp.Topics) != 1 {
 		return Topic{}, lookup.ErrOmitted
 	}
@@ -79,10 +81,14 @@ func topicIn(resp *kmsg.MetadataResponse) (Topic, error) {
 		if int(p.Partition) != i {
 			return Topic{}, lookup.ErrOmitted
 		}
-		topic.Sources = append(topic.Sources, Source{Leader: p.Leader})
-		topic.SingleReplica = topic.SingleReplica || len(p.Replicas) == 1
+		topic.Sources = append(topic.Sources, Source{Leader: p.Leader, Replicas: len(p.Replicas)})
 	}
 	return topic, nil
+}
+
+// SourceOf returns the index of the source that has the records of a partition.
+func (t Topic) SourceOf(id ID) int32 {
+	return tiered.MetadataPartition(id.Topic, id.Partition, len(t.Sources))
 }
 
 // isSame reports whether the topic has neither been created anew nor got more partitions.

@@ -15,10 +15,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/cache/tiered"
 	"tiergate/codec"
 	"tiergate/internal/program"
 	"tiergate/upstream/lookup"
+	"tiergate/upstream/remotemetadata"
 )
 
 const (
@@ -280,15 +280,15 @@ func (s *survey) explainFailedReads(ctx context.Context, all []*Partition) {
 		return
 	}
 	resp, err := s.metadata(ctx, []string{codec.RemoteLogMetadata})
-	if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) == 0 {
+	var topic remotemetadata.Topic
+	if err == nil {
+		topic, err = remotemetadata.TopicIn(resp)
+	}
+	if err != nil {
 		return // the reasons stay as the reads have shown them
 	}
-	offline := map[int32]bool{}
-	for _, m := range resp.Topics[0].Partitions {
-		offline[m.Partition] = m.Leader < 0
-	}
 	for _, p := range partitions {
-		if !offline[tiered.MetadataPartition(p.TopicID, p.Partition, len(offline))] {
+		if topic.Sources[topic.SourceOf(remotemetadata.ID{Topic: p.TopicID, Partition: p.Partition})].Leader >= 0 {
 			continue
 		}
 		for _, r := range p.Replicas {

@@ -14,6 +14,7 @@ import (
 
 	"tiergate/codec"
 	"tiergate/upstream/lookup"
+	"tiergate/upstream/remotemetadata"
 )
 
 // RestoreRisks returns a warning for each setting with which __remote_log_metadata can be lost. Without that
@@ -28,22 +29,20 @@ func RestoreRisks(ctx context.Context, client kmsg.Requestor) (warnings []string
 		return fmt.Errorf("the %s of %s could not be checked: %w", what, topic, err)
 	}
 	resp, err := lookup.MetadataRequest([]string{topic}).RequestWith(ctx, client)
-	switch {
-	case err != nil:
-	case len(resp.Topics) != 1:
-		err = lookup.ErrOmitted
-	case resp.Topics[0].ErrorCode == kerr.UnknownTopicOrPartition.Code:
+	var described remotemetadata.Topic
+	if err == nil {
+		described, err = remotemetadata.TopicIn(resp)
+	}
+	if errors.Is(err, remotemetadata.ErrNoTopic) {
 		return nil, nil
-	default:
-		err = kerr.ErrorForCode(resp.Topics[0].ErrorCode)
 	}
 	if err != nil {
 		return nil, unchecked("replicas and retention", "DESCRIBE and DESCRIBE_CONFIGS", err)
 	}
 	var single, leaderless int
-	partitions := resp.Topics[0].Partitions
+	partitions := described.Sources
 	for _, p := range partitions {
-		if len(p.Replicas) < 2 {
+		if p.Replicas < 2 {
 			single++
 		}
 		if p.Leader < 0 {

@@ -17,15 +17,6 @@ import (
 	"tiergate/upstream/remotemetadata"
 )
 
-// These limits keep the memory for reading the metadata topic below about 150 MB.
-const (
-	maxReaders  = 4
-	maxSegments = 250_000
-)
-
-// metadataTries is how often in a row a request for the metadata topic may fail.
-const metadataTries = 3
-
 // ErrOutOfTime is the Partition.RemoteLogErr that a later deadline cures.
 var ErrOutOfTime = errors.New("the time was too short to read " + codec.RemoteLogMetadata)
 
@@ -162,8 +153,7 @@ func (s *survey) readUploads(ctx context.Context, partitions []*Partition) {
 		Cluster: s.cluster,
 		// The survey's own nodes are for one goroutine, and get no request after one has failed.
 		Broker:  func(id int32) kmsg.Requestor { return &node{opts: &s.opts, to: s.broker(id)} },
-		Timeout: s.opts.Timeout, Pause: s.opts.Pause, Tries: metadataTries,
-		Parallel: maxReaders, MaxSegments: maxSegments, AllowsLostHead: true,
+		Timeout: s.opts.Timeout, Pause: s.opts.Pause, AllowsLostHead: true,
 		OnProgress: func(read, total int) { s.opts.OnProgress(Progress{ReadingMetadata, read, total}) },
 	}
 	reader.DescribeAndRead(ctx, wanted)
