@@ -28,7 +28,7 @@ type Cluster struct {
 	// Storage has the remote storage status of topics.
 	Storage *Statuses
 	// Tiered has the highest tiered offsets for brokers that lack timestamp -5. See Options.TieredOffsets.
-	Tiered   *remotemetadata.Follower
+	Tiered   *remotemetadata.Consumer
 	Password *Password
 
 	*connector
@@ -72,7 +72,7 @@ func New(opts Options) (*Cluster, error) {
 		return nil, fmt.Errorf("upstream: service client: %w", err)
 	}
 	c.Storage = newStatuses(c, bounds)
-	c.Tiered = c.newFollower()
+	c.Tiered = c.newConsumer()
 	if opts.TieredOffsets == TieredOffsetsFromMetadataTopic {
 		c.Tiered.Begin()
 	}
@@ -83,8 +83,8 @@ func New(opts Options) (*Cluster, error) {
 	return c, nil
 }
 
-func (c *Cluster) newFollower() *remotemetadata.Follower {
-	return remotemetadata.NewFollower(remotemetadata.FollowerOptions{
+func (c *Cluster) newConsumer() *remotemetadata.Consumer {
+	return remotemetadata.NewConsumer(remotemetadata.ConsumerOptions{
 		Off: c.opts.TieredOffsets == TieredOffsetsOff, Logger: c.opts.Logger, Now: c.opts.Now,
 		Limits:   tiered.Limits{Partitions: c.opts.MaxTieredPartitions, AllInFlight: c.opts.MaxInFlightSegments},
 		ClientID: c.opts.ClientID, Broker: c.client.Broker, RequestTimeout: c.opts.RequestTimeout,

@@ -41,7 +41,9 @@ type Config struct {
 
 // Configs returns the named configs of each topic or broker, with one request. A sensitive value, which a broker returns
 // as null, is missing. If the request fails, every resource has its error too.
-func Configs(ctx context.Context, broker kmsg.Requestor, kind kmsg.ConfigResourceType, resources []string, names ...string) (map[string]Config, error) {
+func Configs(
+	ctx context.Context, broker kmsg.Requestor, kind kmsg.ConfigResourceType, resources []string, names ...string,
+) (map[string]Config, error) {
 	req := ConfigsRequest(kind, resources, names...)
 	req.Version = describeConfigsVersion
 	resp, err := req.RequestWith(ctx, broker)

@@ -1,10 +1,10 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package remotemetadata reads __remote_log_metadata. A Follower keeps the highest tiered offsets of all partitions current,
+// Package remotemetadata reads __remote_log_metadata. A Consumer keeps the highest tiered offsets of all partitions current,
 // for the proxy. A Reader finds the remote segments of some partitions, and a Tail finds their latest copies.
 //
-// The Follower needs every partition of that topic, and waits for new records with a consumer of its own. The other two read
+// The Consumer needs every partition of that topic, and waits for new records with a client of its own. The other two read
 // only the partitions that have their records, so the rest may be offline, and they send single requests on their caller's
 // connections.
 package remotemetadata

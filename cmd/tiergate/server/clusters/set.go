@@ -232,8 +232,8 @@ func (s *Set) AwaitUploads(ctx context.Context, known func(*Cluster) bool) {
 		}
 	}
 	s.awaitNone(ctx, reachableTime, func(c *Cluster) bool {
-		follower := c.Brokers.Tiered
-		return follower.Needed() && !follower.Known() && !remotemetadata.IsUnreadable(follower.Ready())
+		consumer := c.Brokers.Tiered
+		return consumer.Needed() && !consumer.Known() && !remotemetadata.IsUnreadable(consumer.Ready())
 	})
 }
 

@@ -21,7 +21,7 @@ import (
 // if the reader is behind. A reader usually lags by milliseconds.
 const currentUploadsTimeout = time.Second
 
-// tieredOffsets is the part of remotemetadata.Follower that uploads uses.
+// tieredOffsets is the part of remotemetadata.Consumer that uploads uses.
 type tieredOffsets interface {
 	Highest(p remotemetadata.ID) (tiered.Highest, bool)
 	Await(ctx context.Context, partitions []remotemetadata.ID) error

@@ -31,43 +31,43 @@ func (h connectHook) OnBrokerConnect(_ kgo.BrokerMetadata, _ time.Duration, _ ne
 }
 
 // counts returns the counts of the index, with the totals of earlier readings added. The caller holds the lock.
-func (f *Follower) counts() (n tiered.Counts) {
-	if f.index != nil {
-		n = f.index.Counts()
+func (c *Consumer) counts() (n tiered.Counts) {
+	if c.index != nil {
+		n = c.index.Counts()
 	}
-	n.Records += f.earlier.Records
-	n.Refused += f.earlier.Refused
-	n.Evictions += f.earlier.Evictions
+	n.Records += c.earlier.Records
+	n.Refused += c.earlier.Refused
+	n.Evictions += c.earlier.Evictions
 	return n
 }
 
 // Describe implements prometheus.Collector.
-func (f *Follower) Describe(to chan<- *prometheus.Desc) {
-	prometheus.CollectorFunc(f.collect).Describe(to)
+func (c *Consumer) Describe(to chan<- *prometheus.Desc) {
+	prometheus.CollectorFunc(c.collect).Describe(to)
 }
 
-// Collect implements prometheus.Collector. A Follower that nobody needs has no series, so that no alert misses its results.
-func (f *Follower) Collect(to chan<- prometheus.Metric) {
-	if f.Needed() {
-		f.collect(to)
+// Collect implements prometheus.Collector. A Consumer that nobody needs has no series, so that no alert misses its results.
+func (c *Consumer) Collect(to chan<- prometheus.Metric) {
+	if c.Needed() {
+		c.collect(to)
 	}
 }
 
-func (f *Follower) collect(to chan<- prometheus.Metric) {
+func (c *Consumer) collect(to chan<- prometheus.Metric) {
 	ready := 0.0
-	if f.Ready() == nil {
+	if c.Ready() == nil {
 		ready = 1
 	}
-	f.mu.RLock()
-	n := f.counts()
+	c.mu.RLock()
+	n := c.counts()
 	var lag int64
-	for i, s := range f.sources {
-		lag += max(0, s.end-f.index.Position(int32(i)))
+	for i, s := range c.sources {
+		lag += max(0, s.end-c.index.Position(int32(i)))
 	}
-	f.mu.RUnlock()
+	c.mu.RUnlock()
 
-	to <- f.connects
-	to <- f.restarts
+	to <- c.connects
+	to <- c.restarts
 	const counter, gauge = prometheus.CounterValue, prometheus.GaugeValue
 	send := func(kind prometheus.ValueType, name string, value float64, help string) {
 		to <- prometheus.MustNewConstMetric(prometheus.NewDesc(metricPrefix+name, help, nil, nil), kind, value)

@@ -29,8 +29,8 @@ func (e UnreadableError) Unwrap() error { return e.error }
 func IsUnreadable(err error) bool { return errors.As(err, new(UnreadableError)) }
 
 // unreadable turns an error of reading the topic into an UnreadableError, if another reading would fail in the same way.
-func (f *Follower) unreadable(err error) error {
-	switch loginErr := f.opts.LoginFailure(err); {
+func (c *Consumer) unreadable(err error) error {
+	switch loginErr := c.opts.LoginFailure(err); {
 	case IsUnreadable(err):
 		return err
 	case loginErr != nil:
@@ -39,17 +39,17 @@ func (f *Follower) unreadable(err error) error {
 		return UnreadableError{fmt.Errorf("%w: tiered storage is off in the brokers, or another RemoteLogMetadataManager is in use", err)}
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
 		return UnreadableError{fmt.Errorf("tiergate is not allowed to read %s: grant READ on the topic to the service client (client id %s), "+
-			"which gets TOPIC_AUTHORIZATION_FAILED%.0w", codec.RemoteLogMetadata, f.opts.ClientID, err)}
+			"which gets TOPIC_AUTHORIZATION_FAILED%.0w", codec.RemoteLogMetadata, c.opts.ClientID, err)}
 	}
 	return err
 }
 
 // stillDenied returns the last failure if that was a missing READ, and the ACL is still missing. Brokers log each denial,
 // so it first looks at the list of all topics, for which they log none.
-func (f *Follower) stillDenied(ctx context.Context, client *kgo.Client) error {
-	f.mu.RLock()
-	last := f.failed
-	f.mu.RUnlock()
+func (c *Consumer) stillDenied(ctx context.Context, client *kgo.Client) error {
+	c.mu.RLock()
+	last := c.failed
+	c.mu.RUnlock()
 	if !errors.Is(last, kerr.TopicAuthorizationFailed) {
 		return nil
 	}
@@ -73,13 +73,13 @@ func (f *Follower) stillDenied(ctx context.Context, client *kgo.Client) error {
 
 // otherManager returns an UnreadableError if a broker says that its RemoteLogMetadataManager does not write the topic.
 // The request needs DESCRIBE_CONFIGS on the cluster.
-func (f *Follower) otherManager(ctx context.Context, nodeID int32) error {
+func (c *Consumer) otherManager(ctx context.Context, nodeID int32) error {
 	if nodeID < 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, f.opts.RequestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.opts.RequestTimeout)
 	defer cancel()
-	class, said := lookup.BrokerConfigs(ctx, f.opts.Broker(int(nodeID)), nodeID, codec.MetadataManagerClass).Values[codec.MetadataManagerClass]
+	class, said := lookup.BrokerConfigs(ctx, c.opts.Broker(int(nodeID)), nodeID, codec.MetadataManagerClass).Values[codec.MetadataManagerClass]
 	if !said || class == codec.TopicBasedManager {
 		return nil
 	}
@@ -90,49 +90,49 @@ func (f *Follower) otherManager(ctx context.Context, nodeID int32) error {
 // checkPatience bounds how long Check reads. 500,000 records take a second.
 const checkPatience = 30 * time.Second
 
-// Check reads the topic to its end as Run would, but leaves f alone. It returns the problems that it finds with the topic or
+// Check reads the topic to its end as Run would, but leaves c alone. It returns the problems that it finds with the topic or
 // with the nodes' configs, with advice. It blocks for at most 30 s, or until ctx ends.
-func (f *Follower) Check(ctx context.Context, nodes []codec.Node) []error {
+func (c *Consumer) Check(ctx context.Context, nodes []codec.Node) []error {
 	ctx, cancel := context.WithTimeout(ctx, checkPatience)
 	defer cancel()
 	var faults []error
 	for _, node := range nodes {
-		if err := f.otherManager(ctx, node.NodeID); err != nil {
+		if err := c.otherManager(ctx, node.NodeID); err != nil {
 			faults = append(faults, err)
 		}
 	}
 	if len(faults) > 0 {
 		return faults // the topic may be there, and out of date
 	}
-	return NewFollower(f.opts).readOnce(ctx)
+	return NewConsumer(c.opts).readOnce(ctx)
 }
 
 // readOnce reads the topic until its end was seen, and returns what it found.
-func (f *Follower) readOnce(ctx context.Context) []error {
+func (c *Consumer) readOnce(ctx context.Context) []error {
 	ctx, stop := context.WithCancel(ctx)
 	ended := make(chan error, 1)
 	var reading sync.WaitGroup
-	reading.Go(func() { ended <- f.read(ctx) })
+	reading.Go(func() { ended <- c.read(ctx) })
 	defer reading.Wait()
 	defer stop()
 	for {
-		f.mu.RLock()
-		progress, complete, faults := f.progress, f.complete, f.faults()
-		f.mu.RUnlock()
+		c.mu.RLock()
+		progress, complete, faults := c.progress, c.complete, c.faults()
+		c.mu.RUnlock()
 		if complete {
 			return faults
 		}
 		select {
 		case <-progress:
 		case err := <-ended:
-			return []error{f.explain(err)}
+			return []error{c.explain(err)}
 		}
 	}
 }
 
 // explain says what to do about an error of reading the topic.
-func (f *Follower) explain(err error) error {
-	err = f.unreadable(err)
+func (c *Consumer) explain(err error) error {
+	err = c.unreadable(err)
 	switch {
 	case IsUnreadable(err):
 		return err
@@ -143,20 +143,20 @@ func (f *Follower) explain(err error) error {
 }
 
 // Faults returns what Run has found wrong, if waiting does not help. It never blocks.
-func (f *Follower) Faults() []error {
-	if err := f.Ready(); IsUnreadable(err) {
+func (c *Consumer) Faults() []error {
+	if err := c.Ready(); IsUnreadable(err) {
 		return []error{err}
 	}
-	f.mu.RLock()
-	defer f.mu.RUnlock()
-	return f.faults()
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return c.faults()
 }
 
 // faults are the partitions of the topic that cannot be relied on. The caller holds the lock.
-func (f *Follower) faults() []error {
+func (c *Consumer) faults() []error {
 	var faults []error
-	for i := range f.sources {
-		if err := f.index.Fault(int32(i)); err != nil {
+	for i := range c.sources {
+		if err := c.index.Fault(int32(i)); err != nil {
 			faults = append(faults, fmt.Errorf("partition %d of %s: %w", i, codec.RemoteLogMetadata, err))
 		}
 	}

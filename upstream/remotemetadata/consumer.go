@@ -23,21 +23,21 @@ import (
 )
 
 const (
-	// freshFor is how long a comparison with the end of the topic stays valid, and therefore the greatest age of a Follower's
+	// freshFor is how long a comparison with the end of the topic stays valid, and therefore the greatest age of a Consumer's
 	// results. Several comparisons in a row may fail before the results become unknown.
 	freshFor = 5 * time.Second
 	// kickEvery is the time between two extra comparisons that one call of Await asks for.
 	kickEvery = 20 * time.Millisecond
-	// firstReading is how long requests wait for a Follower after it has begun. That is enough for a million records, so the
-	// request that starts the Follower usually gets its offset. kcat waits for 5 s, and does not retry.
+	// firstReading is how long requests wait for a Consumer after it has begun. That is enough for a million records, so the
+	// request that starts the Consumer usually gets its offset. kcat waits for 5 s, and does not retry.
 	firstReading = 3 * time.Second
 	// The pause before a reading that has failed begins again doubles from minReread up to maxReread.
 	minReread, maxReread = time.Second, 30 * time.Second
 )
 
-// FollowerOptions connect a Follower to its cluster. All but Off and Limits must be set.
-type FollowerOptions struct {
-	// Off makes a Follower that never begins, and so knows nothing.
+// ConsumerOptions connect a Consumer to its cluster. All but Off and Limits must be set.
+type ConsumerOptions struct {
+	// Off makes a Consumer that never begins, and so knows nothing.
 	Off    bool
 	Limits tiered.Limits
 	Logger *slog.Logger
@@ -58,10 +58,10 @@ type FollowerOptions struct {
 	Explain, LoginFailure func(error) error
 }
 
-// Follower keeps an index of the whole topic current. That gives the highest tiered offsets for brokers that lack timestamp -5.
+// Consumer keeps an index of the whole topic current. That gives the highest tiered offsets for brokers that lack timestamp -5.
 // It is safe for concurrent use, and is a prometheus.Collector.
-type Follower struct {
-	opts FollowerOptions
+type Consumer struct {
+	opts ConsumerOptions
 	kick chan struct{} // one element: compare with the end of the topic now
 
 	// begin closes needed, and returns the time of its first call. settle closes settled when the topic has been read, or has
@@ -95,44 +95,44 @@ func (s sourceEnd) isFresh(now time.Time) bool {
 	return !s.fresh.IsZero() && now.Sub(s.fresh) <= freshFor
 }
 
-// NewFollower returns a Follower that reads nothing until Run is running and Begin or Need has been called.
-func NewFollower(opts FollowerOptions) *Follower {
-	f := &Follower{
+// NewConsumer returns a Consumer that reads nothing until Run is running and Begin or Need has been called.
+func NewConsumer(opts ConsumerOptions) *Consumer {
+	c := &Consumer{
 		opts: opts, kick: make(chan struct{}, 1), progress: make(chan struct{}), needed: make(chan struct{}), settled: make(chan struct{}),
 		connects: newCounter("reader_connects_total", "Connections that the reader of "+codec.RemoteLogMetadata+" opened."),
 		restarts: newCounter("reader_restarts_total", "Times that "+codec.RemoteLogMetadata+" was read again from its start."),
 		failed:   errors.New("the topic " + codec.RemoteLogMetadata + " has not been read yet"),
 	}
-	f.settle = sync.OnceFunc(func() { close(f.settled) })
-	f.begin = sync.OnceValue(func() time.Time {
-		close(f.needed)
+	c.settle = sync.OnceFunc(func() { close(c.settled) })
+	c.begin = sync.OnceValue(func() time.Time {
+		close(c.needed)
 		return time.Now()
 	})
-	return f
+	return c
 }
 
-// Begin makes the Follower begin, unless it has. It never blocks.
-func (f *Follower) Begin() { f.begin() }
+// Begin makes the Consumer begin, unless it has. It never blocks.
+func (c *Consumer) Begin() { c.begin() }
 
-// Need is Begin, but in the Follower's first 3 s it also waits for the first result, or until ctx ends.
-func (f *Follower) Need(ctx context.Context) {
-	if f.opts.Off || isClosed(f.settled) {
+// Need is Begin, but in the Consumer's first 3 s it also waits for the first result, or until ctx ends.
+func (c *Consumer) Need(ctx context.Context) {
+	if c.opts.Off || isClosed(c.settled) {
 		return
 	}
-	ctx, cancel := context.WithDeadline(ctx, f.begin().Add(firstReading))
+	ctx, cancel := context.WithDeadline(ctx, c.begin().Add(firstReading))
 	defer cancel()
 	select {
-	case <-f.settled:
+	case <-c.settled:
 	case <-ctx.Done():
 	}
 }
 
-// Needed reports whether the Follower has been told to begin. It never blocks.
-func (f *Follower) Needed() bool { return isClosed(f.needed) }
+// Needed reports whether the Consumer has been told to begin. It never blocks.
+func (c *Consumer) Needed() bool { return isClosed(c.needed) }
 
-func isClosed(c <-chan struct{}) bool {
+func isClosed(ch <-chan struct{}) bool {
 	select {
-	case <-c:
+	case <-ch:
 		return true
 	default:
 		return false
@@ -140,56 +140,56 @@ func isClosed(c <-chan struct{}) bool {
 }
 
 // Run reads the topic from when it is needed until ctx ends. After a failure it begins again from the start of the topic.
-func (f *Follower) Run(ctx context.Context) {
-	defer f.forget(errors.New("the reader of " + codec.RemoteLogMetadata + " has stopped")) // a closed Cluster may stay referenced
+func (c *Consumer) Run(ctx context.Context) {
+	defer c.forget(errors.New("the reader of " + codec.RemoteLogMetadata + " has stopped")) // a closed Cluster may stay referenced
 	select {
-	case <-f.needed:
+	case <-c.needed:
 	case <-ctx.Done():
 	}
 	retry := minReread
 	for ctx.Err() == nil {
-		began := f.opts.Now()
-		err := f.read(ctx)
+		began := c.opts.Now()
+		err := c.read(ctx)
 		if ctx.Err() != nil {
 			return
 		}
-		if f.ended(err) {
+		if c.ended(err) {
 			retry = minReread
 		}
-		f.opts.Logger.Debug("reader of tiered offsets ended", "error", err, "after", f.opts.Now().Sub(began))
+		c.opts.Logger.Debug("reader of tiered offsets ended", "error", err, "after", c.opts.Now().Sub(began))
 		_ = program.Sleep(ctx, lookup.Jitter(retry)) // The loop ends with ctx.
 		retry = min(2*retry, maxReread)
 	}
 }
 
 // forget drops the index, and reports whether the reading had come to the end of the topic.
-func (f *Follower) forget(why error) (complete bool) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.earlier = f.counts()
-	complete, f.complete = f.complete, false
-	f.index = nil
-	f.sources = nil
-	f.failed = why
+func (c *Consumer) forget(why error) (complete bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.earlier = c.counts()
+	complete, c.complete = c.complete, false
+	c.index = nil
+	c.sources = nil
+	c.failed = why
 	return complete
 }
 
 // ended is forget for a reading that has failed.
-func (f *Follower) ended(err error) (complete bool) {
-	err = f.unreadable(err)
-	complete = f.forget(err)
+func (c *Consumer) ended(err error) (complete bool) {
+	err = c.unreadable(err)
+	complete = c.forget(err)
 	result := "OFFSET_NOT_AVAILABLE"
 	if IsUnreadable(err) {
 		result = "UNKNOWN_SERVER_ERROR"
-		f.settle()
+		c.settle()
 	}
-	f.mu.Lock()
-	repeated := f.logged == err.Error()
-	f.logged = err.Error()
-	f.mu.Unlock()
-	f.restarts.Inc()
+	c.mu.Lock()
+	repeated := c.logged == err.Error()
+	c.logged = err.Error()
+	c.mu.Unlock()
+	c.restarts.Inc()
 	if !repeated {
-		f.opts.Logger.Warn("__remote_log_metadata cannot be read; trying again; "+
+		c.opts.Logger.Warn("__remote_log_metadata cannot be read; trying again; "+
 			"meanwhile -5 and -6 for Kafka 3.6 to 3.8 return "+result, "error", err)
 	}
 	return complete
@@ -198,36 +198,36 @@ func (f *Follower) ended(err error) (complete bool) {
 // Highest returns the highest tiered offset of each leader epoch of a partition, as the topic had them at most 5 s ago. known is
 // false if the topic has not been read yet, if its end has not been seen for 5 s, or if its records for this partition are
 // unreliable. The method never blocks, because event loops call it.
-func (f *Follower) Highest(p ID) (highest tiered.Highest, known bool) {
-	now := f.opts.Now()
-	f.mu.RLock()
-	defer f.mu.RUnlock()
-	if f.index == nil || !f.sourceOf(p).isFresh(now) {
+func (c *Consumer) Highest(p ID) (highest tiered.Highest, known bool) {
+	now := c.opts.Now()
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	if c.index == nil || !c.sourceOf(p).isFresh(now) {
 		return tiered.Highest{}, false
 	}
-	return f.index.Highest(p.Topic, p.Partition)
+	return c.index.Highest(p.Topic, p.Partition)
 }
 
 // sourceOf returns the partition of the topic that has the records of p. The caller holds the lock, and there is an index.
-func (f *Follower) sourceOf(p ID) sourceEnd {
-	return f.sources[tiered.MetadataPartition(p.Topic, p.Partition, len(f.sources))]
+func (c *Consumer) sourceOf(p ID) sourceEnd {
+	return c.sources[tiered.MetadataPartition(p.Topic, p.Partition, len(c.sources))]
 }
 
 // Ready returns nil while Highest can tell: the whole topic has been read, and its end seen within the last 5 s. Otherwise it
 // says why not, with an UnreadableError if waiting does not help. It never blocks.
-func (f *Follower) Ready() error {
-	f.mu.RLock()
-	defer f.mu.RUnlock()
-	if f.index == nil {
-		return f.failed
+func (c *Consumer) Ready() error {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	if c.index == nil {
+		return c.failed
 	}
-	now := f.opts.Now()
-	for i, s := range f.sources {
+	now := c.opts.Now()
+	for i, s := range c.sources {
 		switch {
 		case s.isFresh(now):
 		case s.fresh.IsZero():
 			return fmt.Errorf("partition %d of %s is not read to its end: offset %d of %d",
-				i, codec.RemoteLogMetadata, f.index.Position(int32(i)), s.end)
+				i, codec.RemoteLogMetadata, c.index.Position(int32(i)), s.end)
 		default:
 			return fmt.Errorf("the end of partition %d of %s was not seen for %v", i, codec.RemoteLogMetadata, now.Sub(s.fresh).Round(time.Second))
 		}
@@ -237,25 +237,25 @@ func (f *Follower) Ready() error {
 
 // Await waits until Highest reflects every record for these partitions that the topic held at the time of the call. If ctx ends
 // first, it returns ctx's error.
-func (f *Follower) Await(ctx context.Context, partitions []ID) error {
-	if f.opts.Off {
+func (c *Consumer) Await(ctx context.Context, partitions []ID) error {
+	if c.opts.Off {
 		return errors.New("tiered offsets are not read")
 	}
-	since := f.opts.Now()
+	since := c.opts.Now()
 	kick := time.NewTimer(0)
 	defer kick.Stop()
 	for {
-		f.mu.RLock()
-		progress := f.progress
-		done := f.index != nil && !slices.ContainsFunc(partitions, func(p ID) bool { return f.sourceOf(p).fresh.Before(since) })
-		f.mu.RUnlock()
+		c.mu.RLock()
+		progress := c.progress
+		done := c.index != nil && !slices.ContainsFunc(partitions, func(p ID) bool { return c.sourceOf(p).fresh.Before(since) })
+		c.mu.RUnlock()
 		if done {
 			return nil
 		}
 		select {
 		case <-kick.C:
 			select {
-			case f.kick <- struct{}{}:
+			case c.kick <- struct{}{}:
 			default: // one is wanted already
 			}
 			kick.Reset(kickEvery)
@@ -268,8 +268,8 @@ func (f *Follower) Await(ctx context.Context, partitions []ID) error {
 
 // Known reports whether the whole topic has been read at least once. Unlike Ready, it stays true, because a later failure is
 // expected to be temporary. It never blocks.
-func (f *Follower) Known() bool {
-	f.mu.RLock()
-	defer f.mu.RUnlock()
-	return f.known
+func (c *Consumer) Known() bool {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return c.known
 }

@@ -19,7 +19,7 @@ import (
 	"tiergate/upstream/lookup"
 )
 
-// This file has one reading of a Follower, from the start of the topic until something fails.
+// This file has one reading of a Consumer, from the start of the topic until something fails.
 
 const (
 	// verifyEvery is the time between two comparisons of the reader's position with the end of the topic.
@@ -34,25 +34,25 @@ const (
 )
 
 // read reads the topic until it fails or ctx ends.
-func (f *Follower) read(ctx context.Context) error {
-	client, err := f.opts.NewClient(
+func (c *Consumer) read(ctx context.Context) error {
+	client, err := c.opts.NewClient(
 		kgo.ConsumeResetOffset(kgo.NoResetOffset()), // an offset that is gone is an error: begin again
 		kgo.FetchMaxBytes(maxFetchBytes), kgo.FetchMaxPartitionBytes(fetchLimit),
 		kgo.MetadataMinAge(250*time.Millisecond),
 		kgo.RetryBackoffFn(func(failures int) time.Duration {
 			return lookup.Jitter(min(100*time.Millisecond<<min(failures, 5), 2*time.Second))
 		}),
-		kgo.WithHooks(connectHook{f.connects}))
+		kgo.WithHooks(connectHook{c.connects}))
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	if err := f.stillDenied(ctx, client); err != nil {
+	if err := c.stillDenied(ctx, client); err != nil {
 		return err
 	}
-	topic, err := f.open(ctx, client)
+	topic, err := c.open(ctx, client)
 	if err != nil {
-		return f.opts.Explain(err)
+		return c.opts.Explain(err)
 	}
 	ctx, stop := context.WithCancel(ctx)
 	var verifying sync.WaitGroup
@@ -60,10 +60,10 @@ func (f *Follower) read(ctx context.Context) error {
 	defer stop()
 	ended := make(chan error, 1)
 	verifying.Go(func() {
-		ended <- f.verify(ctx, client, topic)
+		ended <- c.verify(ctx, client, topic)
 		stop()
 	})
-	err = f.poll(ctx, client)
+	err = c.poll(ctx, client)
 	select {
 	case err = <-ended: // first: poll ends because of it
 	default:
@@ -73,13 +73,13 @@ func (f *Follower) read(ctx context.Context) error {
 
 // open begins with an empty index, and has the client fetch every partition of the topic
 // that is there from its first record on.
-func (f *Follower) open(ctx context.Context, client *kgo.Client) (Topic, error) {
-	topic, err := f.describe(ctx, client)
+func (c *Consumer) open(ctx context.Context, client *kgo.Client) (Topic, error) {
+	topic, err := c.describe(ctx, client)
 	if err != nil {
 		return topic, err
 	}
 	anyLeader := slices.Max(slices.Collect(maps.Keys(topic.byLeader())))
-	if err := f.otherManager(ctx, anyLeader); err != nil {
+	if err := c.otherManager(ctx, anyLeader); err != nil {
 		return topic, err
 	}
 	partitions := topic.partitions()
@@ -87,7 +87,7 @@ func (f *Follower) open(ctx context.Context, client *kgo.Client) (Topic, error) 
 	if err != nil {
 		return topic, fmt.Errorf("offsets of %s: %w", codec.RemoteLogMetadata, err)
 	}
-	index := tiered.New(len(partitions), f.opts.Limits)
+	index := tiered.New(len(partitions), c.opts.Limits)
 	from := make(map[int32]kgo.Offset, len(partitions))
 	for _, p := range partitions {
 		i, start := p.Index, starts[p.Index].Offset
@@ -97,24 +97,24 @@ func (f *Follower) open(ctx context.Context, client *kgo.Client) (Topic, error) 
 		if start > 0 {
 			index.Fail(i, fmt.Errorf("the topic begins at offset %d: "+
 				"a finite retention (remote.log.metadata.topic.retention.ms) has removed records", start))
-			f.opts.Logger.Warn("records are missing at the start of __remote_log_metadata, "+
+			c.opts.Logger.Warn("records are missing at the start of __remote_log_metadata, "+
 				"so -5 and -6 return UNKNOWN_SERVER_ERROR for some partitions; "+
 				"set retention.ms of that topic to -1, so that no more get lost", "partition", i, "error", index.Fault(i))
 		}
 		index.Seek(i, start)
 		from[i] = kgo.NewOffset().At(start)
 	}
-	f.mu.Lock()
-	f.index = index
-	f.sources = make([]sourceEnd, len(partitions))
-	f.complete = false
-	f.mu.Unlock()
+	c.mu.Lock()
+	c.index = index
+	c.sources = make([]sourceEnd, len(partitions))
+	c.complete = false
+	c.mu.Unlock()
 	client.AddConsumePartitions(map[string]map[int32]kgo.Offset{codec.RemoteLogMetadata: from})
 	return topic, nil
 }
 
 // poll reads records into the index.
-func (f *Follower) poll(ctx context.Context, client *kgo.Client) error {
+func (c *Consumer) poll(ctx context.Context, client *kgo.Client) error {
 	for {
 		fetches := client.PollRecords(ctx, 10_000)
 		if err := ctx.Err(); err != nil {
@@ -123,15 +123,15 @@ func (f *Follower) poll(ctx context.Context, client *kgo.Client) error {
 		for _, e := range fetches.Errors() {
 			// kgo does not retry a topic's errors, such as data loss, a deleted offset or a revoked permission.
 			if e.Topic != "" {
-				return fmt.Errorf("partition %d: %w", e.Partition, f.opts.Explain(e.Err))
+				return fmt.Errorf("partition %d: %w", e.Partition, c.opts.Explain(e.Err))
 			}
 			// It retries those of the whole client, such as a refused login. What was read stays true.
-			f.opts.Logger.Debug("reader of tiered offsets waits", "error", e.Err)
+			c.opts.Logger.Debug("reader of tiered offsets waits", "error", e.Err)
 		}
 		fetches.EachPartition(func(p kgo.FetchTopicPartition) {
 			for records := p.Records; len(records) > 0; {
 				n := min(len(records), appliedAtOnce)
-				f.apply(p.Partition, records[:n])
+				c.apply(p.Partition, records[:n])
 				records = records[n:]
 			}
 		})
@@ -139,39 +139,39 @@ func (f *Follower) poll(ctx context.Context, client *kgo.Client) error {
 }
 
 // apply gives records of one partition to the index.
-func (f *Follower) apply(source int32, records []*kgo.Record) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	before := f.index.Fault(source)
+func (c *Consumer) apply(source int32, records []*kgo.Record) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	before := c.index.Fault(source)
 	for _, record := range records {
-		_ = f.index.Apply(source, record.Offset, record.Value) // the index keeps the first error
+		_ = c.index.Apply(source, record.Offset, record.Value) // the index keeps the first error
 	}
-	if fault := f.index.Fault(source); before == nil && fault != nil {
-		f.opts.Logger.Warn("a record of __remote_log_metadata cannot be parsed, "+
+	if fault := c.index.Fault(source); before == nil && fault != nil {
+		c.opts.Logger.Warn("a record of __remote_log_metadata cannot be parsed, "+
 			"so -5 and -6 return UNKNOWN_SERVER_ERROR for some partitions; please report it",
 			"partition", source, "error", fault)
 	}
-	f.check(source)
+	c.check(source)
 }
 
 // check compares the position in a source with its target. The caller holds the lock.
-func (f *Follower) check(source int32) {
-	s := &f.sources[source]
-	if s.requested.IsZero() || f.index.Position(source) < s.target {
+func (c *Consumer) check(source int32) {
+	s := &c.sources[source]
+	if s.requested.IsZero() || c.index.Position(source) < s.target {
 		return
 	}
 	s.fresh, s.requested = s.requested, time.Time{}
-	close(f.progress)
-	f.progress = make(chan struct{})
-	if f.complete || slices.ContainsFunc(f.sources, func(s sourceEnd) bool { return s.fresh.IsZero() }) {
+	close(c.progress)
+	c.progress = make(chan struct{})
+	if c.complete || slices.ContainsFunc(c.sources, func(s sourceEnd) bool { return s.fresh.IsZero() }) {
 		return
 	}
-	f.complete = true
-	f.known = true
-	f.settle()
-	f.logged = ""
-	n := f.index.Counts()
-	f.opts.Logger.Info("tiered offsets are known",
+	c.complete = true
+	c.known = true
+	c.settle()
+	c.logged = ""
+	n := c.index.Counts()
+	c.opts.Logger.Info("tiered offsets are known",
 		"topic", codec.RemoteLogMetadata, "records", n.Records, "partitions", n.Partitions, "unknown", n.Unknown)
 }
 
@@ -180,39 +180,39 @@ func (f *Follower) check(source int32) {
 // describes the topic although the service client reaches the cluster, so that the next reading begins with the
 // bootstrap servers (see upstream.Client). If the service client cannot reach the cluster either, the reader keeps what it
 // has read.
-func (f *Follower) verify(ctx context.Context, client *kgo.Client, topic Topic) error {
+func (c *Consumer) verify(ctx context.Context, client *kgo.Client, topic Topic) error {
 	ticker := time.NewTicker(verifyEvery)
 	defer ticker.Stop()
-	last := f.opts.Now()
+	last := c.opts.Now()
 	for {
-		described, err := f.verifyOnce(ctx, client, topic)
+		described, err := c.verifyOnce(ctx, client, topic)
 		if err != nil {
 			return err
 		}
-		now := f.opts.Now()
-		if described || !f.opts.Reachable() {
+		now := c.opts.Now()
+		if described || !c.opts.Reachable() {
 			last = now
-		} else if silent := now.Sub(last); silent > max(f.opts.Recovery, minSilence) {
+		} else if silent := now.Sub(last); silent > max(c.opts.Recovery, minSilence) {
 			return fmt.Errorf("no broker has described the topic for %v", silent.Round(time.Second))
 		}
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-ticker.C:
-		case <-f.kick:
+		case <-c.kick:
 		}
 	}
 }
 
 // verifyOnce requests the end offsets. A failed request is not an error, because the reader's results then expire
 // by themselves.
-func (f *Follower) verifyOnce(ctx context.Context, client *kgo.Client, topic Topic) (described bool, err error) {
-	requested := f.opts.Now()
+func (c *Consumer) verifyOnce(ctx context.Context, client *kgo.Client, topic Topic) (described bool, err error) {
+	requested := c.opts.Now()
 	// The ends are used only when all leaders have responded. The timeout keeps a silent broker from delaying
 	// the others' responses until they are too old.
 	brief, cancel := context.WithTimeout(ctx, 2*verifyEvery)
 	defer cancel()
-	now, err := f.describe(brief, client)
+	now, err := c.describe(brief, client)
 	if errors.As(err, new(foreignError)) {
 		return false, err
 	}
@@ -223,10 +223,10 @@ func (f *Follower) verifyOnce(ctx context.Context, client *kgo.Client, topic Top
 		return false, nil
 	}
 	ends := now.ends(brief, client)
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	for source, end := range ends {
-		s := &f.sources[source]
+		s := &c.sources[source]
 		s.end = end
 		switch {
 		case s.requested.IsZero(): // a target stays until it is reached, or one that moves on never is
@@ -234,7 +234,7 @@ func (f *Follower) verifyOnce(ctx context.Context, client *kgo.Client, topic Top
 		case end < s.target: // the topic has lost its last records: nothing else is left to be read
 			s.target = end
 		}
-		f.check(source)
+		c.check(source)
 	}
 	return true, nil
 }
@@ -243,10 +243,10 @@ func (f *Follower) verifyOnce(ctx context.Context, client *kgo.Client, topic Top
 type foreignError struct{ error }
 
 // describe is Describe with a check of the cluster. It needs DESCRIBE on the topic, which READ implies.
-func (f *Follower) describe(ctx context.Context, client *kgo.Client) (topic Topic, err error) {
+func (c *Consumer) describe(ctx context.Context, client *kgo.Client) (topic Topic, err error) {
 	resp, err := lookup.Metadata(ctx, client, []string{codec.RemoteLogMetadata})
 	if err == nil {
-		if err := f.opts.CheckCluster(resp); err != nil {
+		if err := c.opts.CheckCluster(resp); err != nil {
 			return Topic{}, foreignError{err}
 		}
 		topic, err = TopicIn(resp)

@@ -14,11 +14,11 @@ import (
 	"tiergate/cache/tiered"
 )
 
-// These are for the tests that connect a Follower through package upstream, which imports this package.
+// These are for the tests that connect a Consumer through package upstream, which imports this package.
 
-func (f *Follower) Options() *FollowerOptions { return &f.opts }
-func (f *Follower) Kick() chan<- struct{}     { return f.kick }
-func (f *Follower) Index() *tiered.Index      { return f.index }
+func (c *Consumer) Options() *ConsumerOptions { return &c.opts }
+func (c *Consumer) Kick() chan<- struct{}     { return c.kick }
+func (c *Consumer) Index() *tiered.Index      { return c.index }
 
 var Ends = Topic.ends
 
@@ -26,7 +26,7 @@ var Ends = Topic.ends
 // not one after each partition that was compared with its end.
 func TestAwaitTieredPausesBetweenRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := NewFollower(FollowerOptions{Now: time.Now})
+		r := NewConsumer(ConsumerOptions{Now: time.Now})
 		ctx, cancel := context.WithTimeout(t.Context(), 10*kickEvery-time.Millisecond)
 		defer cancel()
 		kicks := 0
