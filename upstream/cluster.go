@@ -76,7 +76,7 @@ func New(opts Options) (*Cluster, error) {
 	if opts.TieredOffsets == TieredOffsetsFromMetadataTopic {
 		c.Tiered.Begin()
 	}
-	if err := c.metrics.register(opts.Registerer, c.Tiered); err != nil {
+	if err := c.metrics.register(opts.Registerer, tieredMetrics{c.Tiered}); err != nil {
 		c.Close()
 		return nil, fmt.Errorf("upstream: register metrics: %w", err)
 	}

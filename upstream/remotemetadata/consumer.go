@@ -10,9 +10,9 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -59,7 +59,7 @@ type ConsumerOptions struct {
 }
 
 // Consumer keeps an index of the whole topic current. That gives the highest tiered offsets for brokers that lack timestamp -5.
-// It is safe for concurrent use, and is a prometheus.Collector.
+// It is safe for concurrent use.
 type Consumer struct {
 	opts ConsumerOptions
 	kick chan struct{} // one element: compare with the end of the topic now
@@ -70,7 +70,7 @@ type Consumer struct {
 	begin           func() time.Time
 	settle          func()
 
-	connects, restarts prometheus.Counter
+	connects, restarts atomic.Uint64
 
 	mu       sync.RWMutex
 	index    *tiered.Index // nil: nothing is read
@@ -99,9 +99,7 @@ func (s sourceEnd) isFresh(now time.Time) bool {
 func NewConsumer(opts ConsumerOptions) *Consumer {
 	c := &Consumer{
 		opts: opts, kick: make(chan struct{}, 1), progress: make(chan struct{}), needed: make(chan struct{}), settled: make(chan struct{}),
-		connects: newCounter("reader_connects_total", "Connections that the reader of "+codec.RemoteLogMetadata+" opened."),
-		restarts: newCounter("reader_restarts_total", "Times that "+codec.RemoteLogMetadata+" was read again from its start."),
-		failed:   errors.New("the topic " + codec.RemoteLogMetadata + " has not been read yet"),
+		failed: errors.New("the topic " + codec.RemoteLogMetadata + " has not been read yet"),
 	}
 	c.settle = sync.OnceFunc(func() { close(c.settled) })
 	c.begin = sync.OnceValue(func() time.Time {
@@ -187,7 +185,7 @@ func (c *Consumer) ended(err error) (complete bool) {
 	repeated := c.logged == err.Error()
 	c.logged = err.Error()
 	c.mu.Unlock()
-	c.restarts.Inc()
+	c.restarts.Add(1)
 	if !repeated {
 		c.opts.Logger.Warn("__remote_log_metadata cannot be read; trying again; "+
 			"meanwhile -5 and -6 for Kafka 3.6 to 3.8 return "+result, "error", err)
@@ -272,4 +270,35 @@ func (c *Consumer) Known() bool {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	return c.known
+}
+
+// Stats describes the work of a Consumer.
+type Stats struct {
+	tiered.Counts
+	// Lag counts the records that are not read yet.
+	Lag int64
+	// Connects counts the connections that were opened, and Restarts the readings that have failed.
+	Connects, Restarts uint64
+}
+
+// Stats returns the present state, with the totals of all readings.
+func (c *Consumer) Stats() Stats {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	stats := Stats{Counts: c.counts(), Connects: c.connects.Load(), Restarts: c.restarts.Load()}
+	for i, s := range c.sources {
+		stats.Lag += max(0, s.end-c.index.Position(int32(i)))
+	}
+	return stats
+}
+
+// counts returns the counts of the index, with the totals of earlier readings added. The caller holds the lock.
+func (c *Consumer) counts() (n tiered.Counts) {
+	if c.index != nil {
+		n = c.index.Counts()
+	}
+	n.Records += c.earlier.Records
+	n.Refused += c.earlier.Refused
+	n.Evictions += c.earlier.Evictions
+	return n
 }

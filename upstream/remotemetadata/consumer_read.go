@@ -8,8 +8,10 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -42,7 +44,7 @@ func (c *Consumer) read(ctx context.Context) error {
 		kgo.RetryBackoffFn(func(failures int) time.Duration {
 			return lookup.Jitter(min(100*time.Millisecond<<min(failures, 5), 2*time.Second))
 		}),
-		kgo.WithHooks(connectHook{c.connects}))
+		kgo.WithHooks(connectHook{&c.connects}))
 	if err != nil {
 		return err
 	}
@@ -69,6 +71,16 @@ func (c *Consumer) read(ctx context.Context) error {
 	default:
 	}
 	return err
+}
+
+// connectHook counts the connections of a client.
+type connectHook struct{ connects *atomic.Uint64 }
+
+// OnBrokerConnect implements kgo.HookBrokerConnect.
+func (h connectHook) OnBrokerConnect(_ kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
+	if err == nil {
+		h.connects.Add(1)
+	}
 }
 
 // open begins with an empty index, and has the client fetch every partition of the topic
