@@ -17,7 +17,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/cache/tiered"
 	"tiergate/codec"
 	"tiergate/loadtest/rig/kafka"
 	"tiergate/test/kit/logstates"
