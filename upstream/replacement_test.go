@@ -18,6 +18,7 @@ import (
 
 	rig "tiergate/loadtest/rig/kafka"
 	"tiergate/upstream/login"
+	"tiergate/upstream/lookup"
 )
 
 // places are the addresses a to f, at which simulated clusters come and go.
@@ -278,7 +279,7 @@ func TestNewClusterRefusesTheLogin(t *testing.T) {
 	first := p.launch("first", "a")
 	sasl := &login.SASL{Mechanism: login.Plain, Username: "user", Password: password("secret")}
 	p.serve(first, Options{BootstrapServers: p.addresses("af"), SASL: sasl})
-	if !p.hasList() {
+	if !p.nodes.hasList() {
 		t.Fatal("the first cluster refuses the login too")
 	}
 	first.Close()
@@ -350,7 +351,7 @@ func TestOwnRequestsStayAwayFromAnOutdatedServer(t *testing.T) {
 	if _, err := client.Request(testContext(t), kmsg.NewPtrMetadataRequest()); !errors.Is(err, errNotReplaced) {
 		t.Fatalf("got %v, want %v", err, errNotReplaced)
 	}
-	if _, err := describeConfigs(testContext(t), client, kmsg.ConfigResourceTypeTopic, []string{"orders"}, nil); err == nil {
+	if _, err := lookup.Configs(testContext(t), client, kmsg.ConfigResourceTypeTopic, []string{"orders"}); err == nil {
 		t.Error("a response while the first cluster is down")
 	}
 	second.wantRequested(t)
@@ -383,5 +384,5 @@ func TestSuccessorChecksItsServers(t *testing.T) {
 	c := newTestCluster(t, Options{BootstrapServers: p.addresses("af"), Logger: p.log.logger()}, p.clock.now)
 	c.Resume(Served{first.clusterID, first.nodes})
 	c.Start(t.Context())
-	eventually(t, "the outdated server to be avoided", func() bool { return c.mayBeForeign(p.addresses("f")[0]) })
+	eventually(t, "the outdated server to be avoided", func() bool { return c.identity.mayBeForeign(p.addresses("f")[0]) })
 }

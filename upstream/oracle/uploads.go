@@ -18,53 +18,33 @@ import (
 // Brokers of Kafka 3.6 to 3.8 lack -5, so this file finds that offset in their metadata topic. It shares the parser of the
 // records with the proxy, but neither the proxy's reader nor its index.
 
-const (
-	// parallelSources partitions of the metadata topic are read at a time, and each keeps up to maxSegments segments. That
-	// needs at most 150 MB.
-	parallelSources, maxSegments = 4, 250_000
-	// sourceTries is low, because Compare has further rounds.
-	sourceTries = 3
-)
-
 // readUploads reads the metadata topic up to its present end, and sets the uploads of the partitions.
 func (c *Cluster) readUploads(ctx context.Context, parts []*comparison) {
 	if len(parts) == 0 {
 		return
 	}
-	fail := func(p *comparison, err error) {
-		p.Err = fmt.Errorf("%w: %w", ErrUploads, err)
-		if p.config.Err != nil { // The topic may not be tiered at all.
-			p.Err = fmt.Errorf("%w: %w", ErrConfigs, p.config.Err)
-		}
-	}
-	metadata, err := remotemetadata.Describe(ctx, c.Broker(-1))
-	if err != nil {
-		for _, p := range parts {
-			fail(p, err)
-		}
-		return
-	}
-
 	wanted := make([]remotemetadata.Wanted, len(parts))
 	for i, p := range parts {
 		start := p.State.Start.Offset
 		wanted[i] = remotemetadata.Wanted{TopicID: p.topicID, Partition: p.Index, From: start, DeletedFrom: &start}
 		wanted[i].Done = func(segments *tiered.Segments, err error) {
-			if err != nil {
-				fail(p, err)
-				return
+			switch {
+			case err == nil:
+				p.uploads = highestOfEpochs(segments.Uploads(p.topicID, p.Index))
+			case p.config.Err != nil: // The topic may not be tiered at all.
+				p.Err = fmt.Errorf("%w: %w", ErrConfigs, p.config.Err)
+			default:
+				p.Err = fmt.Errorf("%w: %w", ErrUploads, err)
 			}
-			p.uploads = highestOfEpochs(segments.Uploads(p.topicID, p.Index))
 		}
 	}
 	reader := remotemetadata.Reader{
-		Cluster: c.Broker(-1), Broker: c.Broker,
-		Timeout: requestTime, Pause: firstPause, Tries: sourceTries, Parallel: parallelSources, MaxSegments: maxSegments,
+		Cluster: c.Broker(-1), Broker: c.Broker, Timeout: requestTime, Pause: firstPause,
 		OnProgress: func(read, total int) {
 			c.OnProgress(fmt.Sprintf("%s, at record %d of %d", codec.RemoteLogMetadata, read, total))
 		},
 	}
-	reader.Read(ctx, metadata, wanted)
+	reader.DescribeAndRead(ctx, wanted)
 }
 
 // highestOfEpochs returns the highest uploaded offset of each leader epoch, newest epoch first.

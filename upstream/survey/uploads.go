@@ -17,15 +17,6 @@ import (
 	"tiergate/upstream/remotemetadata"
 )
 
-// These limits keep the memory for reading the metadata topic below about 150 MB.
-const (
-	maxReaders  = 4
-	maxSegments = 250_000
-)
-
-// metadataTries is how often in a row a request for the metadata topic may fail.
-const metadataTries = 3
-
 // ErrOutOfTime is the Partition.RemoteLogErr that a later deadline cures.
 var ErrOutOfTime = errors.New("the time was too short to read " + codec.RemoteLogMetadata)
 
@@ -134,30 +125,17 @@ func (s *survey) readTieredEnds(ctx context.Context, all []*Partition) (partitio
 // readUploads compares each partition with its uploads, or sets its RemoteLogErr. A partition without a leader gets
 // Leaderless.UploadedEnd or Leaderless.UploadsErr.
 func (s *survey) readUploads(ctx context.Context, partitions []*Partition) {
-	fail := func(p *Partition, err error) {
-		if ctx.Err() != nil {
-			err = ErrOutOfTime
-		}
-		if p.Leader < 0 {
-			p.Leaderless.UploadsErr = err
-		} else {
-			p.RemoteLogErr = err
-		}
-	}
-	topic, err := remotemetadata.Describe(ctx, s.cluster)
-	if err != nil {
-		for _, p := range partitions {
-			fail(p, err)
-		}
-		return
-	}
-
 	var wanted []remotemetadata.Wanted
 	for _, p := range partitions {
 		done := func(segments *tiered.Segments, err error) {
+			if err != nil && ctx.Err() != nil {
+				err = ErrOutOfTime
+			}
 			switch {
+			case err != nil && p.Leader < 0:
+				p.Leaderless.UploadsErr = err
 			case err != nil:
-				fail(p, err)
+				p.RemoteLogErr = err
 			case p.Leader < 0:
 				p.Leaderless.UploadedEnd = uploadedEnd(segments.Uploads(p.TopicID, p.Partition))
 				p.Leaderless.hasUploads = true
@@ -175,9 +153,8 @@ func (s *survey) readUploads(ctx context.Context, partitions []*Partition) {
 		Cluster: s.cluster,
 		// The survey's own nodes are for one goroutine, and get no request after one has failed.
 		Broker:  func(id int32) kmsg.Requestor { return &node{opts: &s.opts, to: s.broker(id)} },
-		Timeout: s.opts.Timeout, Pause: s.opts.Pause, Tries: metadataTries,
-		Parallel: maxReaders, MaxSegments: maxSegments, AllowsLostHead: true,
+		Timeout: s.opts.Timeout, Pause: s.opts.Pause, AllowsLostHead: true,
 		OnProgress: func(read, total int) { s.opts.OnProgress(Progress{ReadingMetadata, read, total}) },
 	}
-	reader.Read(ctx, topic, wanted)
+	reader.DescribeAndRead(ctx, wanted)
 }

@@ -22,6 +22,7 @@ import (
 	"tiergate/internal/output"
 	"tiergate/proxy"
 	"tiergate/upstream"
+	"tiergate/upstream/remotemetadata"
 )
 
 // reachableTime bounds how long a reload or an upgrade waits for a broker list, and for __remote_log_metadata.
@@ -173,7 +174,7 @@ func (s *Set) reachable(ctx context.Context, old *Set) error {
 	previous := func(c *Cluster) *Cluster { return old.find(func(o *Cluster) bool { return o.Name == c.Name }) }
 	errs := s.List(ctx, func(c *Cluster) bool {
 		before := previous(c)
-		return before != nil && before.Client != c.Client && (before.Brokers.Ready() == nil || before.Brokers.HasEditedPassword())
+		return before != nil && before.Client != c.Client && (before.Brokers.Ready() == nil || before.Brokers.Password.IsEdited())
 	})
 
 	// A client stays ready for a while after it has lost its brokers, so only a request shows what it can do now.
@@ -227,12 +228,12 @@ func (s *Set) AwaitBrokers(ctx context.Context) {
 func (s *Set) AwaitUploads(ctx context.Context, known func(*Cluster) bool) {
 	for _, c := range s.Clusters {
 		if known(c) {
-			c.Brokers.NeedTieredOffsets(ctx)
+			c.Brokers.Tiered.Need(ctx)
 		}
 	}
 	s.awaitNone(ctx, reachableTime, func(c *Cluster) bool {
-		brokers := c.Brokers
-		return brokers.TieredOffsetsNeeded() && !brokers.TieredOffsetsKnown() && !upstream.IsUnreadable(brokers.TieredOffsetsReady())
+		consumer := c.Brokers.Tiered
+		return consumer.Needed() && !consumer.Known() && !remotemetadata.IsUnreadable(consumer.Ready())
 	})
 }
 
