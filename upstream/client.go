@@ -14,9 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// maxTries is how often a request is given to kgo.
-const maxTries = 3
-
 // Client is a kgo.Client that also finds the cluster after all brokers have got new addresses,
 // for example at another site. kgo tries every broker that it knows before it tries one
 // bootstrap server again, and a silent one takes DialTimeout. The methods are safe for
@@ -25,6 +22,8 @@ type Client struct {
 	cluster *Cluster
 	current atomic.Pointer[kgo.Client]
 	fresh   atomic.Bool // the next Metadata request is for the bootstrap servers
+	// forCommand is set in a CommandClient.
+	forCommand bool
 }
 
 // NewClient returns a client that connects as the service client does, over connections of its
@@ -99,11 +98,22 @@ func (c *Client) send(ctx context.Context, req kmsg.Request) (kmsg.Response, err
 		client := c.current.Load()
 		resp, err := client.Request(ctx, req)
 		replaced := errors.Is(err, kgo.ErrClientClosed) && c.current.Load() != client
-		unlucky := c.cluster.hasList() && tries < maxTries && errors.As(err, new(brokerDialError))
+		unlucky := tries < c.maxTries() && errors.As(err, new(brokerDialError))
 		if !replaced && !unlucky {
 			return resp, err
 		}
 	}
+}
+
+// maxTries is how often a request is given to kgo. A second try is of use only if the cluster is known to work.
+func (c *Client) maxTries() int {
+	switch {
+	case c.cluster.hasList():
+		return 3
+	case c.forCommand && c.cluster.health.reachedAt.Load() != nil:
+		return 4
+	}
+	return 1
 }
 
 // restart sends a Metadata request with a new client, which replaces the current one if a broker of our cluster responds.

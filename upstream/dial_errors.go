@@ -68,6 +68,10 @@ type dialError struct {
 	tried   []attempt
 }
 
+func failedAt(address string, err error) error {
+	return &dialError{address: address, tried: []attempt{{address, err}}}
+}
+
 func (e *dialError) Error() string {
 	var text strings.Builder
 	text.WriteString(e.address)

@@ -59,7 +59,7 @@ func (d *dialer) dial(ctx context.Context, address string, target dialTarget) (n
 func (d *dialer) dialHost(ctx context.Context, address string, own Own) (net.Conn, error) {
 	resolved, err := d.resolve(ctx, address)
 	if err != nil {
-		return nil, &dialError{address: address, tried: []attempt{{address, err}}}
+		return nil, failedAt(address, err)
 	}
 	ways := make([]route, len(resolved))
 	for i, at := range resolved {

@@ -126,10 +126,14 @@ func (t *healthTable) serving(way route) bool { return t.respondedWithin(way, se
 // accepting tells a slow dial from one whose packets are dropped. In a burst of clients, dials are slow because this
 // machine is busy, and more of them would only cost CPU time.
 func (t *healthTable) accepting(way route) bool {
+	return t.acceptedSince(way, t.now().Add(-fallbackDelay))
+}
+
+func (t *healthTable) acceptedSince(way route, since time.Time) bool {
 	h := t.of(way)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return t.now().Sub(h.accepted) < fallbackDelay
+	return h.accepted.After(since)
 }
 
 // unanswered notes a connection that has ended before its first frame. A client can cause that with an invalid

@@ -80,7 +80,7 @@ func (d *dialer) dialService(ctx context.Context, _, address string) (net.Conn, 
 	case err == nil:
 		return d.opts.logins.dialed(conn, address), nil
 	case ctx.Err() == nil:
-		return nil, brokerDialError{&net.OpError{Op: "dial", Net: "tcp", Err: errors.New(err.Error())}}
+		return nil, skippable(err)
 	}
 	return nil, err
 }
@@ -89,6 +89,15 @@ func (d *dialer) dialService(ctx context.Context, _, address string) (net.Conn, 
 type brokerDialError struct{ *net.OpError }
 
 func (e brokerDialError) Unwrap() error { return e.OpError }
+
+func skippable(cause error) error {
+	return brokerDialError{&net.OpError{Op: "dial", Net: "tcp", Err: textOnly{cause}}}
+}
+
+// textOnly hides its cause from errors.Is and errors.As.
+type textOnly struct{ cause error }
+
+func (e textOnly) Error() string { return e.cause.Error() }
 
 // serviceLogger passes kgo's log on at debug level: what an operator must know is
 // said by this package, once.

@@ -5,6 +5,7 @@ package upstream
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -22,6 +23,8 @@ import (
 // DialTimeout and RequestTimeout, because callers may give up before those.
 const silentAfter = 2 * time.Second
 
+var errSilent = errors.New("the broker does not respond")
+
 // silence keeps tiergate's own clients away from brokers that have let one of their requests time out.
 //
 // kgo sends requests that any broker can serve to each broker in turn. So a broker that accepts connections but
@@ -29,6 +32,8 @@ const silentAfter = 2 * time.Second
 // kgo continues with the next broker. A probe finds out when the broker is back. Sessions are not affected.
 type silence struct {
 	cluster *Cluster
+	// forCommand is set for a CommandClient. It sends requests that may be slow, and needs each broker as soon as it is back.
+	forCommand bool
 
 	// starting keeps a probe from starting while close waits.
 	starting sync.Mutex
@@ -44,7 +49,8 @@ func (s *silence) of(address string) *health { return s.cluster.health.of(route{
 
 // OnBrokerRead implements kgo.HookBrokerRead. A broker may delay the response to a Fetch.
 func (s *silence) OnBrokerRead(broker kgo.BrokerMetadata, key int16, bytes int, _, waited time.Duration, err error) {
-	if err != nil && bytes == 0 && key != kmsg.Fetch.Int16() {
+	mayBeSlow := key == kmsg.Fetch.Int16() || s.forCommand && key != kmsg.Metadata.Int16() && key != kmsg.DescribeConfigs.Int16()
+	if err != nil && bytes == 0 && !mayBeSlow {
 		s.failed(codec.Node{Host: broker.Host, Port: broker.Port}.Address(), waited)
 	}
 }
@@ -82,7 +88,7 @@ func (s *silence) refusal(address string) error {
 		return nil
 	}
 	s.startProbe(h, address)
-	return fmt.Errorf("%s: the broker does not respond", address)
+	return fmt.Errorf("%s: %w", address, errSilent)
 }
 
 // startProbe needs h.mu.
@@ -101,6 +107,9 @@ func (s *silence) startProbe(h *health, address string) {
 		h.probing = false
 		// A broker that fails at once delays nobody.
 		h.silent = err != nil && time.Since(began) >= s.threshold()
+		if h.silent && s.forCommand {
+			s.startProbe(h, address)
+		}
 		if err == nil {
 			s.cluster.opts.Logger.Info("the broker responds again", "address", address)
 		}

@@ -9,19 +9,29 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 
 	"tiergate/config/loginconfig"
+	"tiergate/upstream"
 )
 
 // Forwards is the flag for upstream.connect_to.
 type Forwards = loginconfig.Forwards
 
-// dialFailure returns why the last dial of an address has failed, or nil.
+// failure is Failure for a text that already names the address.
+func (c *Client) failure(address string) error {
+	err := c.Failure(address)
+	if err == nil {
+		return nil
+	}
+	text := strings.TrimPrefix(err.Error(), "unable to dial: ") // kgo's words
+	return withLogHint(fmt.Errorf("%s%.0w", strings.TrimPrefix(text, address+": "), err))
+}
+
+// dialFailure returns why no broker accepts connections at an address, or nil.
 func (c *Client) dialFailure(address string) error {
-	last, _ := c.refused.Load(address)
-	err, _ := last.(error)
-	if failed, ok := errors.AsType[*net.OpError](err); ok && failed.Op == "dial" {
-		return failed.Err
+	if err := c.failure(address); upstream.IsUnreachable(err) {
+		return err
 	}
 	return nil
 }
@@ -37,12 +47,20 @@ func (c *Client) Unreachable(address string) error {
 
 // anyUnreachable is Unreachable for any address. One example is enough, and a cluster may have thousands.
 func (c *Client) anyUnreachable() error {
-	for address := range c.refused.Range {
-		if err := c.Unreachable(address.(string)); err != nil {
+	for address := range c.Dialed {
+		if err := c.Unreachable(address); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// unresolvedRemedy is for an address whose name cannot be resolved. The remedy is empty or begins with a semicolon.
+func (c *Client) unresolvedRemedy(address string) string {
+	if slices.Contains(c.servers, address) {
+		return ""
+	}
+	return "; " + c.connectToRemedy(address)
 }
 
 // connectToRemedy is for an advertised address that cannot be dialed.

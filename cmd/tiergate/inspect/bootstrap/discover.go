@@ -97,10 +97,8 @@ func discover(ctx context.Context, f Flags, features Features, software string, 
 	}
 	listing, cancel := context.WithTimeout(ctx, listTime)
 	defer cancel()
-	req := kmsg.NewPtrMetadataRequest()
-	req.Topics = []kmsg.MetadataRequestTopic{} // none
 	done := program.Waiting(notes, func() string { return fmt.Sprintf("%s, for up to %v", strings.Join(client.servers, ","), listTime) })
-	resp, err := req.RequestWith(listing, client)
+	resp, err := lookup.BrokersRequest().RequestWith(listing, client)
 	done()
 	if err != nil {
 		return nil, UnreachableError{client.Explain(fmt.Errorf("no broker can be reached: %w", err))}

@@ -12,10 +12,10 @@ import (
 	"slices"
 
 	"tiergate/cmd/tiergate/server/clusters"
-	"tiergate/cmd/tiergate/server/listeners"
 	"tiergate/config"
 	"tiergate/internal/output"
 	"tiergate/internal/program"
+	"tiergate/upstream"
 	"tiergate/upstream/login"
 )
 
@@ -45,16 +45,13 @@ func (f ConfigFile) Open(ctx context.Context, servers []string, flags login.Flag
 		return Open(ctx, servers, flags, o)
 	}
 	c := &Client{fromFile: true}
-	return c, c.open(ctx, o, func() error {
+	return c, c.open(ctx, o, func() (upstream.Options, error) {
 		of, err := f.load()
 		if err != nil {
-			return err
+			return upstream.Options{}, err
 		}
-		c.servers = listeners.BootstrapServers(of)
 		c.connectTo = of.Upstream.ConnectTo
-		c.hosts = of.Upstream.Hosts
-		c.security, err = clusters.SecurityOf(of)
-		return err
+		return clusters.CommandOptions(of)
 	})
 }
 

@@ -15,6 +15,24 @@ import (
 // A properties file often names a key store although it logs in with SASL. tiergate guards every client certificate, so this
 // file finds out whether the brokers use it at all.
 
+// observedTLS returns the settings of the flags for one handshake, which check the broker's name as Java does. They record
+// what a generated configuration must know about that handshake.
+func (c *Client) observedTLS(host string) *tls.Config {
+	settings := c.noteRequests(c.login.TLS.ConfigFor(host))
+	if c.login.TLS.AnyHost || c.login.TLS.Insecure {
+		return settings
+	}
+	verify := settings.VerifyConnection
+	settings.VerifyConnection = func(state tls.ConnectionState) error {
+		err := verify(state)
+		if err == nil && state.PeerCertificates[0].VerifyHostname(host) != nil {
+			c.onlyAsJava.Store(true)
+		}
+		return err
+	}
+	return settings
+}
+
 // noteRequests makes the settings of one handshake record a request for the client certificate of the flags.
 func (c *Client) noteRequests(settings *tls.Config) *tls.Config {
 	if !loginconfig.HasCertificate(c.login) {

@@ -13,12 +13,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/cmd/tiergate/shell"
 	"tiergate/internal/input/textfile"
 	"tiergate/internal/tcp"
+	"tiergate/upstream"
 	"tiergate/upstream/login"
 )
 
@@ -78,7 +78,7 @@ func (c *Client) wrongProtocol(err error) error {
 func (c *Client) probePlaintext() (server string, mechanisms []string) {
 	ctx, cancel := context.WithTimeout(context.Background(), probeTime)
 	defer cancel()
-	client, err := kgo.NewClient(kgo.SeedBrokers(c.servers...), kgo.Dialer(c.dialTCP), kgo.ClientID("tiergate"), kgo.DisableClientMetrics())
+	client, err := upstream.NewCommandClient(upstream.Options{BootstrapServers: c.servers, ConnectTo: c.connectTo.Lookup}, 4*probeTime)
 	if err != nil {
 		return "", nil
 	}

@@ -19,6 +19,7 @@ import (
 
 	"tiergate/cmd/tiergate/inspect/bootstrap"
 	"tiergate/internal/output"
+	"tiergate/test/kit/bounded"
 	"tiergate/test/kit/reserved"
 	"tiergate/upstream/login"
 	"tiergate/upstream/lookup"
@@ -194,8 +195,18 @@ func TestLeaderThatHasPaused(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
+	probed := make(chan struct{})
+	cluster.ControlKey(int16(kmsg.Metadata), func(kmsg.Request) (kmsg.Response, error, bool) {
+		close(probed)
+		return nil, nil, true // The probe that would end the silence gets no response.
+	})
 	leader := netip.MustParseAddrPort(cluster.ListenAddrs()[cluster.LeaderFor("orders", 0)])
-	client.OnBrokerConnect(kgo.BrokerMetadata{Host: leader.Addr().String(), Port: int32(leader.Port())}, 0, nil, os.ErrDeadlineExceeded)
+	client.OnBrokerConnect(kgo.BrokerMetadata{Host: leader.Addr().String(), Port: int32(leader.Port())}, time.Minute, nil, os.ErrDeadlineExceeded)
+	select {
+	case <-probed:
+	case <-time.After(bounded.Patience):
+		t.Fatal("the leader is not probed")
+	}
 
 	table, err := source{client, &lookup.DeniedTopics{}, time.Minute}.table(t.Context(), nil, time.Second)
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"tiergate/cmd/tiergate/server/certs"
+	"tiergate/cmd/tiergate/server/listeners"
 	"tiergate/config"
 	"tiergate/internal/input/tlsgroup"
 	"tiergate/proxy"
@@ -38,17 +39,20 @@ func security(c *config.Config, of config.NamedCluster) upstream.Security {
 	return s
 }
 
-// SecurityOf returns how a command connects to the brokers of a cluster. It reads the certificates only once.
-func SecurityOf(of config.NamedCluster) (upstream.Security, error) {
+// CommandOptions returns how a command connects to the brokers of a cluster. It reads the certificates only once.
+func CommandOptions(of config.NamedCluster) (upstream.Options, error) {
 	cfg := config.Defaults()
 	cfg.Upstream = of.Upstream
 	store, err := certs.New(&cfg, slog.New(slog.DiscardHandler), prometheus.NewRegistry())
 	if err != nil {
-		return upstream.Security{}, err
+		return upstream.Options{}, err
 	}
-	s := security(&cfg, of)
-	s.TLS = store.Broker("")
-	return s, nil
+	opts := upstream.Options{
+		BootstrapServers: listeners.BootstrapServers(of), Security: security(&cfg, of),
+		LookupHost: lookupHost(of.Upstream.Hosts), ConnectTo: of.Upstream.ConnectTo.Lookup,
+	}
+	opts.TLS = store.Broker("")
+	return opts, nil
 }
 
 // ExplainTLS adds the remedy to an error of a TLS handshake with a broker.
