@@ -108,6 +108,11 @@ linters:
           list-mode: lax
           files: ["!$test", "${config-path}/cmd/tiergate/{server,inspect,shell,hostacl}/**"]
           deny: [{pkg: tiergate/cmd/tiergate/broker/}]
+        # The commands that inspect a cluster build on the server's packages, and not the other way round.
+        server:
+          list-mode: lax
+          files: ["${config-path}/cmd/tiergate/{server,shell,hostacl}/**"]
+          deny: [{pkg: tiergate/cmd/tiergate/inspect/}]
         # Both the server and the commands judge certificates.
         servercert:
           list-mode: lax

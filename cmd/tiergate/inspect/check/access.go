@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"tiergate/cmd/tiergate/server/clusters"
-	"tiergate/config"
 )
 
 // A setting that weakens the protection is a problem, unless the configuration states it as a choice. Then it is a note.
@@ -18,29 +17,13 @@ func (f Report) insecure() []string {
 	return append(f.each(func(b Cluster) []string { return clusters.Insecure(b.NamedCluster) }), f.insecureLogin...)
 }
 
-// exposesSecret reports whether the service client's secret leaves this machine unencrypted, and nobody has chosen that.
-// Without upstream.tls, that is the only insecure setting.
-func (b Cluster) exposesSecret() bool {
-	if b.Upstream.TLS != nil || b.cfg.ChoosesPlaintext(b.Name) {
-		return false
-	}
-	return slices.ContainsFunc(b.rows(), func(r brokerRow) bool { return !b.Upstream.OnLoopback(r.Address()) }) ||
-		slices.ContainsFunc(b.Upstream.BootstrapServers, func(a config.HostPort) bool { return !b.Upstream.OnLoopback(a.String()) })
-}
-
 func (b Cluster) accessProblems() []string {
-	list := slices.Clone(b.hostACLs.problems)
-	for _, text := range clusters.Insecure(b.NamedCluster) {
-		if b.exposesSecret() {
-			list = append(list, text+"; if this network needs no encryption, set upstream.tls: false")
-		}
-	}
-	return list
+	return slices.Concat(b.hostACLs.problems, b.SecretProblems())
 }
 
 func (b Cluster) accessNotes() []string {
 	list := slices.Clone(b.hostACLs.notes)
-	if !b.exposesSecret() {
+	if !b.ExposesSecret() {
 		list = append(list, clusters.Insecure(b.NamedCluster)...)
 	}
 	t := b.Upstream.TLS

@@ -30,9 +30,9 @@ func TestHazardsAndChoices(t *testing.T) {
 	} {
 		cfg := fixture.Config(t, fmt.Sprintf("upstream: {bootstrap_servers: [\"%s:9092\"]%s}\n"+
 			`listeners: [{name: a, bootstrap: "0.0.0.0:1", nodes: "0.0.0.0:2-3", advertised_host: h%s}]`, c.server, c.upstream, c.listener))
-		found := Cluster{cfg: cfg, NamedCluster: cfg.All()[0]}
+		found := Cluster{Config: cfg, NamedCluster: cfg.All()[0]}
 		if c.advertised != "" {
-			found.nodes = []upstream.Capability{{Host: c.advertised, Port: 9092}}
+			found.Nodes = []upstream.Capability{{Host: c.advertised, Port: 9092}}
 		}
 		wantLine(t, c.upstream, found.accessProblems(), c.problem)
 		wantLine(t, c.upstream, found.accessNotes(), c.note)

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"tiergate/cmd/tiergate/server/clusters"
+	"tiergate/cmd/tiergate/server/findings"
 	"tiergate/codec"
 	"tiergate/internal/output"
 	"tiergate/upstream"
@@ -23,22 +24,22 @@ func (b *Cluster) probeClusterIDs(ctx context.Context, current *clusters.Current
 		return // A note or a problem about the bootstrap servers says so.
 	}
 
-	addresses := output.Texts(b.known(), codec.Node.Address)
+	addresses := output.Texts(b.Known(), codec.Node.Address)
 	found, err := current.ClusterIDs(ctx, b.NamedCluster, addresses)
 	if err != nil {
 		b.unverified = append(b.unverified, fmt.Sprintf("the cluster ids of the brokers are not verified: %v", err))
 		return
 	}
-	for i, node := range b.nodes {
+	for i, node := range b.Nodes {
 		at := slices.IndexFunc(found, func(s upstream.BootstrapServer) bool { return strings.EqualFold(s.Address, node.Address()) })
 		switch {
 		case at < 0, found[at].ClusterID == known[0].ClusterID:
 		case found[at].Err == nil:
-			b.nodes[i].RemoteStorageErr = nil // It is the other cluster's, and would be a second problem.
-			b.nodes[i].Err = fmt.Errorf("its address leads to a broker of the cluster %s, but bootstrap server %s belongs to the cluster %s; %s",
+			b.Nodes[i].RemoteStorageErr = nil // It is the other cluster's, and would be a second problem.
+			b.Nodes[i].Err = fmt.Errorf("its address leads to a broker of the cluster %s, but bootstrap server %s belongs to the cluster %s; %s",
 				found[at].ClusterID, known[0].Address, known[0].ClusterID, b.connectToRemedy(node.Address()))
 		case node.Err == nil:
-			b.unverified = append(b.unverified, fmt.Sprintf("the cluster id of %s is not verified: %v", brokerName(node), found[at].Err))
+			b.unverified = append(b.unverified, fmt.Sprintf("the cluster id of %s is not verified: %v", findings.BrokerName(node), found[at].Err))
 		}
 	}
 }

@@ -6,15 +6,12 @@ package check
 import (
 	"errors"
 	"fmt"
-	"math"
-	"net"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"tiergate/cmd/tiergate/server/findings"
 	"tiergate/cmd/tiergate/server/listeners"
 	"tiergate/codec"
 	"tiergate/config"
@@ -24,54 +21,30 @@ import (
 
 // Problems are faults that clients notice, and hazards that nobody has chosen.
 func (f Report) Problems() []string {
-	return slices.Concat(f.failed, f.each(Cluster.problems), expired(f.Certificates, time.Now()), f.refusedCertificates())
+	return slices.Concat(f.failed, f.each(Cluster.problems), f.shared().CertificateProblems())
+}
+
+// shared returns the part of the report that the status page has too.
+func (f Report) shared() findings.Report {
+	shared := findings.Report{Certificates: f.Certificates, TLS: f.TLS}
+	for _, b := range f.Clusters {
+		shared.Clusters = append(shared.Clusters, b.Cluster)
+	}
+	return shared
 }
 
 // notes are what an operator should know but may intend.
 func (f Report) notes() []string {
-	return slices.Concat(f.each(Cluster.gatewayNotes), f.each(Cluster.notes), f.insecureLogin, f.own, f.eachCertificate(Cluster.certificateNotes), expiring(f.Certificates, time.Now()))
+	return slices.Concat(f.each(Cluster.gatewayNotes), f.each(Cluster.notes), f.insecureLogin, f.own, f.shared().CertificateNotes())
 }
 
 // each returns the lines of every cluster, each after the cluster's name if it has one.
 func (f Report) each(lines func(Cluster) []string) []string {
-	var list []string
-	for _, b := range f.Clusters {
-		for _, line := range lines(b) {
-			if b.Name != "" {
-				line = fmt.Sprintf("cluster %q: %s", b.Name, line)
-			}
-			list = append(list, line)
-		}
-	}
-	return list
+	return findings.Each(f.Clusters, lines)
 }
 
 func (b Cluster) problems() []string {
-	var list []string
-	named := map[string]string{}
-	for _, r := range b.rows() {
-		name := brokerName(r.Capability)
-		switch by, why := supportOf(r.Capability, b.EarliestPendingUpload); by {
-		case Unreachable:
-			list = append(list, fmt.Sprintf("%s cannot be reached: %s", name, why))
-		case Unsupported:
-			list = append(list, fmt.Sprintf("-6 is unsupported at %s: %s", name, why))
-		case Unknown:
-			continue
-		case Native, Synthesised, Off:
-		}
-		if errors.Is(r.RemoteStorageErr, kerr.InvalidRequest) { // of a request for the config of this node id
-			list = append(list, name+" is another broker: its address leads to one with a different node id; check DNS, upstream.hosts, "+
-				"upstream.connect_to, upstream.tls.server_name, and load balancers in front of the brokers")
-		}
-		if first, ok := named[r.Address()]; ok {
-			list = append(list,
-				fmt.Sprintf("%s has the same address as %s, so clients cannot distinguish them: check advertised.listeners of the brokers",
-					name, first))
-		}
-		named[r.Address()] = name
-	}
-	list = slices.Concat(list, b.indistinct, b.identityProblems(), b.configProblems(), b.missing.problems, b.unmonitored, b.accessProblems())
+	list := slices.Concat(b.BrokerProblems(), b.indistinct, b.identityProblems(), b.ConfigProblems(), b.missing.problems, b.unmonitored, b.accessProblems())
 	var first upstream.BootstrapServer
 	for _, s := range b.servers {
 		switch {
@@ -83,97 +56,16 @@ func (b Cluster) problems() []string {
 				s.Address, s.ClusterID, first.Address, first.ClusterID))
 		}
 	}
-	for _, fault := range b.tiered {
-		list = append(list, "-5 and -6 cannot be computed for Kafka 3.6 to 3.8: "+fault.Error())
-	}
-	if b.listErr != nil && len(list) == 0 {
-		list = append(list, b.listErr.Error())
-	}
-	for _, l := range b.Listeners {
-		if l.IsDirect() {
-			continue
-		}
-		advertised := listeners.Addresses(l)
-		list = append(list, loops(l, advertised, b.known())...)
-		if text := unmappedNodes(b.cfg, l, b.known()); text != "" && l.UnmappedNodes == rewrite.UnmappedReject {
-			list = append(list, text)
-		}
-	}
-	return list
-}
-
-// loops reports nodes whose own address is what a listener advertises for them.
-func loops(l config.Listener, advertised rewrite.Addresses, nodes []codec.Node) []string {
-	var list []string
-	for _, n := range nodes {
-		host, port, mapped := advertised.Advertised(n.NodeID)
-		if mapped && net.JoinHostPort(host, strconv.Itoa(int(port))) == n.Address() {
-			list = append(list,
-				fmt.Sprintf("node %d (%s) advertises the same address as listener %q does for it, so connections may reach the wrong one: "+
-					"if bootstrap_servers is an address of tiergate, set it to the brokers; otherwise change the host or ports of the listener",
-					n.NodeID, n.Address(), l.Name))
-		}
-	}
-	return list
-}
-
-// unmappedNodes names the nodes that a listener has no address for, and the effect on
-// clients. It is empty if there are none.
-func unmappedNodes(cfg *config.Config, l config.Listener, nodes []codec.Node) string {
-	advertised := listeners.Addresses(l)
-	var names []string
-	var ids []int32
-	for _, n := range nodes {
-		if _, _, mapped := advertised.Advertised(n.NodeID); !mapped {
-			names = append(names, fmt.Sprintf("node %d (%s)", n.NodeID, n.Address()))
-			ids = append(ids, n.NodeID)
-		}
-	}
-	if len(names) == 0 {
-		return ""
-	}
-	text := fmt.Sprintf("listener %q has no address for %s, so ", l.Name, strings.Join(names, ", "))
-	switch {
-	case l.UnmappedNodes == rewrite.UnmappedHide:
-		return text + "they are hidden from clients (unmapped_nodes: hide)"
-	case l.UnmappedNodes == rewrite.UnmappedPassthrough:
-		return text + "these addresses are passed through to clients (unmapped_nodes: passthrough)"
-	case l.Kind() == config.KindAddresses:
-		return text + "clients cannot connect there: add them to node_addresses"
-	}
-	return text + "clients cannot connect there: " + widerRange(l, ids, listeners.Ports(cfg))
-}
-
-// widerRange suggests a port range that also covers the given nodes, and in which the other nodes keep their ports.
-// used lists the ports of the configuration.
-func widerRange(l config.Listener, ids, used []int32) string {
-	least, most := min(slices.Min(ids), l.FirstNodeID), slices.Max(ids)
-	first := int64(l.Nodes.First) - (int64(l.FirstNodeID) - int64(least))
-	last := max(int64(l.Nodes.Last), int64(l.Nodes.First)+int64(most)-int64(l.FirstNodeID))
-	if first < 1 || last > math.MaxUint16 {
-		return fmt.Sprintf("no range with node %d at port %d can include them, since ports are from 1 to 65535; add another listener for them, with first_node_id: %d",
-			l.FirstNodeID, l.Nodes.First, slices.Min(ids))
-	}
-	for _, port := range used {
-		if p := int64(port); first <= p && p <= last && (p < int64(l.Nodes.First) || p > int64(l.Nodes.Last)) {
-			return fmt.Sprintf("a range that includes them would have port %d, which this configuration already uses; "+
-				"move the range with nodes and first_node_id, or use node_addresses", port)
-		}
-	}
-	wider := fmt.Sprintf("nodes: %q", net.JoinHostPort(l.Nodes.Host, fmt.Sprintf("%d-%d", first, last)))
-	if least < l.FirstNodeID {
-		wider = fmt.Sprintf("first_node_id: %d and %s", least, wider)
-	}
-	return "set " + wider
+	return b.WithLastProblems(list)
 }
 
 func (b Cluster) notes() []string {
 	var list []string
-	kinds := map[Support]bool{}
-	for _, r := range b.rows() {
-		by, _ := supportOf(r.Capability, b.EarliestPendingUpload)
+	kinds := map[findings.Support]bool{}
+	for _, r := range b.Rows() {
+		by, _ := findings.SupportOf(r.Capability, b.EarliestPendingUpload)
 		kinds[by] = true
-		switch name := brokerName(r.Capability); {
+		switch name := findings.BrokerName(r.Capability); {
 		case r.Err != nil, errors.Is(r.RemoteStorageErr, kerr.InvalidRequest): // a problem
 		case r.RemoteStorage == codec.RemoteStorageDisabled:
 			list = append(list,
@@ -191,16 +83,16 @@ func (b Cluster) notes() []string {
 		if l.IsDirect() || l.UnmappedNodes == rewrite.UnmappedReject {
 			continue // unmapped nodes are a problem there
 		}
-		if text := unmappedNodes(b.cfg, l, b.known()); text != "" {
+		if text := b.UnmappedNodes(l); text != "" {
 			list = append(list, text)
 		}
 	}
-	list = append(list, b.configNotes()...)
+	list = append(list, b.ConfigNotes()...)
 	if b.risksErr != nil {
 		list = append(list, b.risksErr.Error())
 	}
 	list = slices.Concat(list, b.unverified, b.missing.notes, b.monitor, b.bypasses(), b.identityNotes(), b.accessNotes())
-	if kinds[Native] && kinds[Synthesised] {
+	if kinds[findings.Native] && kinds[findings.Synthesised] {
 		list = append(list, "some brokers support -6 and some do not, as during a rolling upgrade; tiergate decides this per connection")
 	}
 	return list
@@ -214,7 +106,7 @@ func (b Cluster) bypasses() []string {
 	for _, l := range b.Listeners {
 		for _, r := range l.Direct {
 			// Only a broker that is in the cluster's list under this address has a node id here.
-			c := b.direct[r.Broker.String()]
+			c := b.Direct[r.Broker.String()]
 			switch {
 			case c.NodeID < 0 || c.Err != nil:
 			case r.Listen.Port == r.Broker.Port:
@@ -231,9 +123,18 @@ func (b Cluster) bypasses() []string {
 	return list
 }
 
-func brokerName(c upstream.Capability) string {
-	if c.NodeID < 0 {
-		return c.Address()
+// invalidNames reports host names of listeners with TLS that Java clients refuse. Java's
+// HostnameChecker converts the name to a javax.net.ssl.SNIHostName, which allows only letters,
+// digits and hyphens, and no dot at the end.
+func invalidNames(cfg *config.Config) []string {
+	var list []string
+	for _, l := range listeners.All(cfg) {
+		for _, h := range listeners.Hosts(l) {
+			if l.TLS != nil && (strings.Contains(h.Name, "_") || strings.HasSuffix(h.Name, ".")) {
+				list = append(list, fmt.Sprintf("listener %q: invalid TLS server name %s %s: want letters, digits, hyphens and "+
+					"inner dots only; Java clients refuse others (Illegal given domain name)", l.Name, h.Key, h.Name))
+			}
+		}
 	}
-	return fmt.Sprintf("node %d (%s)", c.NodeID, c.Address())
+	return list
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/cmd/tiergate/server/clusters"
+	"tiergate/cmd/tiergate/server/findings"
 	"tiergate/cmd/tiergate/shell"
 	"tiergate/codec"
 	"tiergate/upstream"
@@ -33,11 +34,11 @@ const offsetFetchOf42, shareFetchOf42 = 10, 2
 
 // probeGateway returns why the brokers of -b must be a gateway, or "". It asks one node.
 func (b Cluster) probeGateway(ctx context.Context, of *clusters.Cluster, software string) string {
-	i := slices.IndexFunc(b.nodes, func(c upstream.Capability) bool { return c.Err == nil && c.NodeID >= 0 })
+	i := slices.IndexFunc(b.Nodes, func(c upstream.Capability) bool { return c.Err == nil && c.NodeID >= 0 })
 	if !b.bare || i < 0 {
 		return ""
 	}
-	node := b.nodes[i]
+	node := b.Nodes[i]
 	to := directBroker{of.Brokers, node.NodeID}
 	if node.Versions.ListOffsets.Highest >= codec.ListOffsetsPendingUpload {
 		versions, err := apiVersions(ctx, to, software)
@@ -106,7 +107,7 @@ func brokerConfigs(ctx context.Context, to kmsg.Requestor, broker upstream.Capab
 	}
 	ctx, cancel := context.WithTimeout(ctx, addressTime)
 	defer cancel()
-	resp, err := lookup.ConfigsRequest(kmsg.ConfigResourceTypeBroker, []string{nodeID(broker)}, names...).RequestWith(ctx, to)
+	resp, err := lookup.ConfigsRequest(kmsg.ConfigResourceTypeBroker, []string{findings.NodeID(broker)}, names...).RequestWith(ctx, to)
 	if err != nil {
 		return nil, err
 	}

@@ -88,7 +88,7 @@ func (b *Cluster) sourceAddresses(ctx context.Context, of *clusters.Cluster) ([]
 	for _, c := range b.reachable() {
 		brokers = append(brokers, c.Address())
 	}
-	for address, c := range b.direct {
+	for address, c := range b.Direct {
 		if c.Err == nil {
 			brokers = append(brokers, address)
 		}

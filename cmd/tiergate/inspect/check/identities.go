@@ -6,6 +6,7 @@ package check
 import (
 	"fmt"
 
+	"tiergate/cmd/tiergate/server/findings"
 	"tiergate/internal/program"
 	"tiergate/upstream"
 )
@@ -13,7 +14,7 @@ import (
 // reachable returns the brokers that clients use and that have responded.
 func (b Cluster) reachable() []upstream.Capability {
 	var brokers []upstream.Capability
-	for _, r := range b.rows() {
+	for _, r := range b.Rows() {
 		if r.Err == nil {
 			brokers = append(brokers, r.Capability)
 		}
@@ -26,7 +27,7 @@ func (b Cluster) identityProblems() []string {
 	var list []string
 	for _, c := range b.identities {
 		if c.Err != nil {
-			list = append(list, fmt.Sprintf("clients with the subject '%s' cannot use %s: %v", c.Subject, brokerName(c.Broker), c.Err))
+			list = append(list, fmt.Sprintf("clients with the subject '%s' cannot use %s: %v", c.Subject, findings.BrokerName(c.Broker), c.Err))
 		}
 	}
 	return list

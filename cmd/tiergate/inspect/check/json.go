@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/cmd/tiergate/server/findings"
 	"tiergate/cmd/tiergate/server/listeners"
 	"tiergate/codec"
 	"tiergate/internal/program"
@@ -60,15 +61,15 @@ type addressJSON struct {
 }
 
 type brokerJSON struct {
-	NodeID        *int32   `json:"node_id"`
-	Address       string   `json:"address"`
-	Rack          string   `json:"rack"`
-	AdvertisedAs  []string `json:"advertised_as"`
-	Kafka         *string  `json:"kafka"`
-	ListOffsets   *int16   `json:"list_offsets_version"`
-	TieredStorage *bool    `json:"tiered_storage"`
-	Support       Support  `json:"earliest_pending_upload"`
-	Why           string   `json:"why"`
+	NodeID        *int32           `json:"node_id"`
+	Address       string           `json:"address"`
+	Rack          string           `json:"rack"`
+	AdvertisedAs  []string         `json:"advertised_as"`
+	Kafka         *string          `json:"kafka"`
+	ListOffsets   *int16           `json:"list_offsets_version"`
+	TieredStorage *bool            `json:"tiered_storage"`
+	Support       findings.Support `json:"earliest_pending_upload"`
+	Why           string           `json:"why"`
 }
 
 // PrintJSON writes the report for programs.
@@ -84,11 +85,11 @@ func (f Report) PrintJSON(w io.Writer) error {
 		if !f.bare {
 			one.Replication = printable(c.replicaLines())
 		}
-		for _, r := range listeners.Map(c.NamedCluster, c.known()) {
+		for _, r := range listeners.Map(c.NamedCluster, c.Known()) {
 			one.Addresses = append(one.Addresses, addressJSON{r.Listener, r.Serves, r.Advertised, r.Listens, program.Printable(r.Broker)})
 		}
-		for _, r := range c.rows() {
-			one.Brokers = append(one.Brokers, r.json(c.EarliestPendingUpload))
+		for _, r := range c.Rows() {
+			one.Brokers = append(one.Brokers, brokerAsJSON(r, c.EarliestPendingUpload))
 		}
 		all.Clusters = append(all.Clusters, one)
 	}
@@ -113,17 +114,17 @@ func (b Cluster) aclsJSON() aclsJSON {
 	return all
 }
 
-func (r brokerRow) json(mode rewrite.PendingUpload) brokerJSON {
-	by, why := supportOf(r.Capability, mode)
+func brokerAsJSON(r findings.Row, mode rewrite.PendingUpload) brokerJSON {
+	by, why := findings.SupportOf(r.Capability, mode)
 	b := brokerJSON{
 		Address: program.Printable(r.Address()), Rack: program.Printable(r.Rack),
-		AdvertisedAs: printable(r.advertised), Support: by, Why: program.Printable(why),
+		AdvertisedAs: printable(r.Advertised), Support: by, Why: program.Printable(why),
 	}
 	if r.NodeID >= 0 {
 		b.NodeID = &r.NodeID
 	}
 	if highest := r.Versions.ListOffsets.Highest; r.Err == nil && highest >= 0 {
-		b.Kafka = new(Release(r.Release, highest))
+		b.Kafka = new(findings.Release(r.Release, highest))
 		b.ListOffsets = &highest
 	}
 	if r.Err == nil && r.RemoteStorage.Known() {

@@ -34,7 +34,7 @@ func judged(t *testing.T, keys string, listOffsets int16, a authorization, known
 	t.Helper()
 	cfg := fixture.Config(t, "upstream: {bootstrap_servers: [\"kafka-0:9092\"]}\n"+keys)
 	node := broker(0, listOffsets)
-	b := Cluster{cfg: cfg, NamedCluster: cfg.All()[0], nodes: []upstream.Capability{node}, direct: map[string]upstream.Capability{"kafka-0:9092": node}}
+	b := Cluster{Config: cfg, NamedCluster: cfg.All()[0], Nodes: []upstream.Capability{node}, Direct: map[string]upstream.Capability{"kafka-0:9092": node}}
 	for _, l := range b.Listeners {
 		for _, r := range l.Direct {
 			b.replicas = append(b.replicas, replicaRoute{Route: r, err: errors.New("denied")})

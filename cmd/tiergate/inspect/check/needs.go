@@ -66,13 +66,13 @@ func (b Cluster) needs(known catalog) []need {
 }
 
 func (b Cluster) pendingUploadNeeds(known catalog) (needs []need) {
-	if b.computes() {
+	if b.Computes() {
 		isListed := func(name string) bool { return slices.Contains(b.Tiering.TieredTopics, config.TopicName(name)) }
 		needs = append(needs, need{
 			permission: permission{kmsg.ACLOperationDescribeConfigs, allTopics}, feature: forPendingUpload,
 			topics:    slices.DeleteFunc(slices.Clone(known.topics), isListed),
 			without:   "-6 returns UNKNOWN_SERVER_ERROR where it depends on a topic's config",
-			essential: len(b.Tiering.TieredTopics) == 0, explained: b.configs.limited || len(b.configs.denied) > 0,
+			essential: len(b.Tiering.TieredTopics) == 0, explained: b.DeniesConfigs(),
 		})
 	}
 	if b.readsMetadataTopic() {
@@ -80,7 +80,7 @@ func (b Cluster) pendingUploadNeeds(known catalog) (needs []need) {
 			permission: permission{kmsg.ACLOperationRead, metadataTopic}, feature: forPendingUpload,
 			topics:    []string{codec.RemoteLogMetadata},
 			without:   "-5 and -6 cannot be computed for Kafka 3.6 to 3.8",
-			essential: true, explained: len(b.tiered) > 0,
+			essential: true, explained: len(b.TieredFaults) > 0,
 		})
 	}
 	return needs
@@ -127,7 +127,7 @@ func (b Cluster) followerNeeds(known catalog) []need {
 	rules := rewrite.Rules{PendingUpload: b.EarliestPendingUpload, ReplicaBootstrap: b.ReplicaBootstrap}
 	routes := slices.DeleteFunc(slices.Clone(b.replicas), func(r replicaRoute) bool {
 		_, may := r.passes()
-		return !may || b.direct[r.Broker.String()].Versions.ListOffsets.Highest < codec.ListOffsetsTiered
+		return !may || b.Direct[r.Broker.String()].Versions.ListOffsets.Highest < codec.ListOffsetsTiered
 	})
 	if len(routes) == 0 || rules.Replicas() == rewrite.ReplicaBootstrapOff {
 		return nil
@@ -156,7 +156,7 @@ func (b Cluster) checkNeeds(known catalog) (needs []need) {
 			topics: known.topics, without: without, explained: monitorsAll,
 		}, need{
 			permission: permission{kmsg.ACLOperationDescribeConfigs, allTopics}, feature: forCheck,
-			topics: known.topics, without: without, explained: monitorsAll || b.computes(),
+			topics: known.topics, without: without, explained: monitorsAll || b.Computes(),
 		})
 	}
 	if b.mayTier() {

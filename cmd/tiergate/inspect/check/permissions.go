@@ -49,7 +49,7 @@ type authorization struct {
 
 // probeACLs checks the ACLs for hosts, and finds the permissions that the configuration needs and lacks.
 func (b *Cluster) probeACLs(ctx context.Context, of *clusters.Cluster) {
-	if b.listErr != nil {
+	if b.ListErr != nil {
 		return
 	}
 	a := &authorization{denied: map[permission]bool{}, unrestricted: map[resource]bool{}}

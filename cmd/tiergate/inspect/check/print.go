@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"tiergate/cmd/tiergate/server/findings"
 	"tiergate/cmd/tiergate/server/listeners"
 	"tiergate/cmd/tiergate/shell"
 	"tiergate/config"
@@ -95,7 +96,7 @@ func (f Report) summary(size output.Size) string {
 
 // more counts the brokers that are left out.
 func more(brokers []namedBroker) string {
-	counts := map[Support]int{}
+	counts := map[findings.Support]int{}
 	for _, b := range brokers {
 		counts[b.Support]++
 	}
@@ -104,13 +105,15 @@ func more(brokers []namedBroker) string {
 
 type namedBroker struct {
 	cluster config.Name
-	Broker
+	findings.Broker
 }
 
 // faulty reports whether the broker has a fault. The report explains each fault among its problems.
-func (b Broker) faulty() bool { return b.Support == Unsupported || b.Support == Unreachable }
+func (b namedBroker) faulty() bool {
+	return b.Support == findings.Unsupported || b.Support == findings.Unreachable
+}
 
-func (b Broker) rank() int {
+func (b namedBroker) rank() int {
 	if b.faulty() {
 		return 0
 	}
@@ -152,7 +155,7 @@ func (f Report) brokerTable(brokers []namedBroker) output.Table {
 func (f Report) addresses() []listeners.Row {
 	var rows []listeners.Row
 	for _, c := range f.Clusters {
-		rows = append(rows, listeners.Map(c.NamedCluster, c.known())...)
+		rows = append(rows, listeners.Map(c.NamedCluster, c.Known())...)
 	}
 	return rows
 }
@@ -224,4 +227,12 @@ func conclusion(problems, risks, notes []string) string {
 		return "OK, see notes."
 	}
 	return "OK."
+}
+
+// andMore returns the first of the texts, and counts the others.
+func andMore(texts []string) string {
+	if len(texts) == 1 {
+		return texts[0]
+	}
+	return fmt.Sprintf("%s (and %d more)", texts[0], len(texts)-1)
 }

@@ -16,6 +16,7 @@ import (
 	"tiergate/cmd/tiergate/inspect/bootstrap"
 	"tiergate/cmd/tiergate/server/certs"
 	"tiergate/cmd/tiergate/server/clusters"
+	"tiergate/cmd/tiergate/server/findings"
 	"tiergate/cmd/tiergate/server/listeners"
 	"tiergate/codec"
 	"tiergate/config"
@@ -40,15 +41,7 @@ type Report struct {
 
 // Cluster has the results of check for one cluster.
 type Cluster struct {
-	cfg *config.Config
-	config.NamedCluster
-	// nodes are the brokers of the cluster's own list, or the bootstrap servers if the list
-	// could not be requested.
-	nodes []upstream.Capability
-	// direct are the brokers of direct listeners, by address.
-	direct map[string]upstream.Capability
-	// listErr is why the broker list could not be requested.
-	listErr error
+	findings.Cluster
 	// bare is that of the Report.
 	bare bool
 	// gateway says why the brokers of -b must be a gateway, or is empty.
@@ -57,10 +50,6 @@ type Cluster struct {
 	servers []upstream.BootstrapServer
 	// unverified names the brokers whose cluster id is not known.
 	unverified []string
-	// tiered is why the uploaded offsets cannot be read, for brokers that do not support -5.
-	tiered []error
-	// configs says for which topics the service client cannot read whether they are tiered.
-	configs configAccess
 	// replicas are the addresses of direct listeners.
 	replicas []replicaRoute
 	// indistinct names brokers whose connections cannot be told apart.
@@ -117,84 +106,27 @@ func Run(ctx context.Context, source bootstrap.Source, software string, notes io
 }
 
 func probeBrokers(ctx context.Context, cfg *config.Config, of *clusters.Cluster) Cluster {
-	found := Capabilities(ctx, cfg, of)
-	found.indistinct = probeRouting(ctx, of.Upstream, found.known())
-	found.replicas = probeReplicas(ctx, of, found.direct)
-	if found.listErr == nil {
+	found := Cluster{Cluster: findings.Capabilities(ctx, cfg, of)}
+	found.indistinct = probeRouting(ctx, of.Upstream, found.Known())
+	found.replicas = probeReplicas(ctx, of, found.Direct)
+	if found.ListErr == nil {
 		found.servers = of.Brokers.BootstrapServers(ctx)
 	}
-	if found.listErr == nil {
+	if found.ListErr == nil {
 		found.probeRestore(ctx, of)
 	}
 	if found.readsMetadataTopic() {
-		found.tiered = of.Brokers.CheckTieredOffsets(ctx)
+		found.TieredFaults = of.Brokers.CheckTieredOffsets(ctx)
 	}
-	if found.computes() && !found.configs.limited {
-		found.configs.list(ctx, of) // An ACL may deny single topics.
-	}
-	return found
-}
-
-// Capabilities connects to every broker of a cluster once.
-func Capabilities(ctx context.Context, cfg *config.Config, of *clusters.Cluster) Cluster {
-	found := Cluster{
-		cfg: cfg, NamedCluster: of.NamedCluster,
-		listErr: of.Brokers.WithMechanisms(ctx, of.Brokers.BrokerList(ctx)),
-		nodes:   of.Brokers.Capabilities(ctx), direct: map[string]upstream.Capability{},
-	}
-	for _, l := range of.Listeners {
-		for _, r := range l.Direct {
-			address := r.Broker.String()
-			if _, ok := found.direct[address]; !ok {
-				found.direct[address] = of.Brokers.CapabilityOf(ctx, address)
-			}
-		}
-	}
-	found.tiered = of.Brokers.TieredOffsetsFaults()
-	if found.computes() {
-		found.configs = probeConfigs(ctx, of)
-	}
-	return found
-}
-
-var errNoResponseYet = errors.New("no response yet: load the page again")
-
-// Unprobed returns what is known without a connection: the addresses of the brokers.
-func Unprobed(cfg *config.Config, of config.NamedCluster, nodes []codec.Node) Cluster {
-	found := Cluster{cfg: cfg, NamedCluster: of, direct: map[string]upstream.Capability{}}
-	silent := func(n codec.Node) upstream.Capability {
-		return upstream.Capability{
-			NodeID: n.NodeID, Host: n.Host, Port: n.Port,
-			Rack: n.Rack, Versions: codec.NoVersions(), Err: errNoResponseYet,
-		}
-	}
-	for _, n := range nodes {
-		found.nodes = append(found.nodes, silent(n))
-	}
-	for _, l := range of.Listeners {
-		for _, r := range l.Direct {
-			found.direct[r.Broker.String()] = silent(codec.Node{NodeID: -1, Host: r.Broker.Host, Port: int32(r.Broker.Port)})
-		}
-	}
+	found.ProbeEachTopic(ctx, of)
 	return found
 }
 
 // readsMetadataTopic reports whether -5 and -6 of a broker are computed from the topic
 // __remote_log_metadata. A broker without tiered storage has no tiered topic, and so needs no reading.
 func (b Cluster) readsMetadataTopic() bool {
-	return slices.ContainsFunc(b.rows(), func(r brokerRow) bool {
-		by, _ := supportOf(r.Capability, b.EarliestPendingUpload)
-		return by == Synthesised && r.Versions.ListOffsets.Highest == codec.ListOffsetsLocal && r.RemoteStorage != codec.RemoteStorageDisabled
+	return slices.ContainsFunc(b.Rows(), func(r findings.Row) bool {
+		by, _ := findings.SupportOf(r.Capability, b.EarliestPendingUpload)
+		return by == findings.Synthesised && r.Versions.ListOffsets.Highest == codec.ListOffsetsLocal && r.RemoteStorage != codec.RemoteStorageDisabled
 	})
-}
-
-// known returns the nodes of the cluster's list in the form of the node map.
-func (b Cluster) known() []codec.Node {
-	var nodes []codec.Node
-	for _, c := range b.nodes {
-		if c.NodeID >= 0 {
-			nodes = append(nodes, codec.Node{NodeID: c.NodeID, Host: c.Host, Port: c.Port, Rack: c.Rack})
-		}
-	}
-	return nodes
 }

@@ -87,7 +87,7 @@ func (b Cluster) replicaLines() []string {
 		text, may := r.passes()
 		lines = append(lines, fmt.Sprintf("%s: replicas pass through: %s", r.Listen, text))
 		if may {
-			lines = append(lines, fmt.Sprintf("%s: replicas get: %s", r.Listen, replicasGet(rules.Replicas(), b.direct[r.Broker.String()])))
+			lines = append(lines, fmt.Sprintf("%s: replicas get: %s", r.Listen, replicasGet(rules.Replicas(), b.Direct[r.Broker.String()])))
 		}
 	}
 	return lines

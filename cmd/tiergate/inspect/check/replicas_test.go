@@ -37,7 +37,7 @@ func TestCheckSaysWhetherReplicasPass(t *testing.T) {
 		var broker upstream.Capability
 		broker.Versions.ListOffsets.Highest = c.listOffsets
 		found := Cluster{
-			replicas: []replicaRoute{c.route}, direct: map[string]upstream.Capability{route.Broker.String(): broker},
+			replicas: []replicaRoute{c.route}, Direct: map[string]upstream.Capability{route.Broker.String(): broker},
 			ReplicaBootstrap: c.mode,
 		}
 		text := strings.Join(found.replicaLines(), "\n")

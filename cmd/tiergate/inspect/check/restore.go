@@ -15,7 +15,7 @@ import (
 
 // mayTier reports whether a broker that has responded has tiered storage, or may have it.
 func (b Cluster) mayTier() bool {
-	return slices.ContainsFunc(b.nodes, func(c upstream.Capability) bool {
+	return slices.ContainsFunc(b.Nodes, func(c upstream.Capability) bool {
 		return c.Err == nil && c.RemoteStorage != codec.RemoteStorageDisabled
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"tiergate/cmd/tiergate/server/findings"
 	"tiergate/codec"
 	"tiergate/internal/output"
 	"tiergate/internal/program"
@@ -105,7 +106,7 @@ func (r GatewayReport) nodeTable() output.Table {
 		if n.reached() {
 			reached, source = "yes", n.reference()
 		}
-		lines = append(lines, []string{nodeID(n.broker), n.broker.Address(), advertised, reached, strconv.Itoa(n.compared), source})
+		lines = append(lines, []string{findings.NodeID(n.broker), n.broker.Address(), advertised, reached, strconv.Itoa(n.compared), source})
 	}
 	return output.Table{Lines: lines}
 }

@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"tiergate/cmd/tiergate/inspect/check"
+	"tiergate/cmd/tiergate/server/findings"
 	"tiergate/codec"
 )
 
@@ -65,7 +65,7 @@ func (t *offsetTable) olderBrokers() string {
 	for _, id := range slices.Sorted(maps.Keys(old)) {
 		rd := old[id]
 		name := fmt.Sprintf("node %d at %s (Kafka %s, ListOffsets up to %d)",
-			id, rd.address, check.Release(rd.release, rd.listOffsets), rd.listOffsets)
+			id, rd.address, findings.Release(rd.release, rd.listOffsets), rd.listOffsets)
 		if rd.listOffsets < codec.ListOffsetsLocal {
 			hopeless = append(hopeless, name)
 		} else {

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"tiergate/cmd/tiergate/inspect/check"
 	"tiergate/cmd/tiergate/server/clusters"
+	"tiergate/cmd/tiergate/server/findings"
 	"tiergate/cmd/tiergate/server/status"
 )
 
@@ -52,7 +52,7 @@ type probe struct {
 	began time.Time
 	ended chan struct{}
 	// found and until, the time of the end, may be read after ended is closed.
-	found []check.Cluster
+	found []findings.Cluster
 	until time.Time
 }
 
@@ -93,7 +93,7 @@ func (s *statusPage) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // brokers returns what the brokers of a configuration support, and when that was found. Until the first results have
 // arrived, only the brokers' addresses are known.
-func (s *statusPage) brokers(ctx context.Context, of *clusters.Set) ([]check.Cluster, time.Time) {
+func (s *statusPage) brokers(ctx context.Context, of *clusters.Set) ([]findings.Cluster, time.Time) {
 	if s.next != nil {
 		select {
 		case <-s.next.ended:
@@ -117,9 +117,9 @@ func (s *statusPage) brokers(ctx context.Context, of *clusters.Set) ([]check.Clu
 	if s.last != nil && s.last.of == of && time.Since(s.last.until) < probeAge {
 		return s.last.found, s.last.began
 	}
-	var known []check.Cluster
+	var known []findings.Cluster
 	for _, one := range of.Clusters {
-		known = append(known, check.Unprobed(of.Config, one.NamedCluster, one.Brokers.Nodes()))
+		known = append(known, findings.Unprobed(of.Config, one.NamedCluster, one.Brokers.Nodes()))
 	}
 	return known, time.Time{}
 }
@@ -129,7 +129,7 @@ func (s *statusPage) startProbe(of *clusters.Set) *probe {
 	s.probes.Go(func() {
 		defer close(p.ended)
 		for _, one := range of.Clusters {
-			p.found = append(p.found, check.Capabilities(s.running, of.Config, one))
+			p.found = append(p.found, findings.Capabilities(s.running, of.Config, one))
 		}
 		p.until = time.Now()
 	})

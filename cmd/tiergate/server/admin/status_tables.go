@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"tiergate/cmd/tiergate/inspect/check"
 	"tiergate/cmd/tiergate/server/certs"
+	"tiergate/cmd/tiergate/server/findings"
 	"tiergate/cmd/tiergate/server/gateway"
 	"tiergate/cmd/tiergate/server/listeners"
 	"tiergate/cmd/tiergate/server/status"
@@ -28,7 +28,7 @@ func (s *statusPage) collect(ctx context.Context, q query) (status.Page, error) 
 	}
 	now, of := time.Now(), s.gateway.Snapshot()
 	found, at := s.brokers(ctx, of.Set)
-	report := check.Report{Clusters: found, Certificates: of.TLS.Lives(), TLS: of.TLS}
+	report := findings.Report{Clusters: found, Certificates: of.TLS.Lives(), TLS: of.TLS}
 	uploads, replicas := monitorsOf(of.Clusters), surveyedOf(of.Clusters)
 	p := status.Page{
 		Host: s.host, Version: of.Version, At: now, Fault: of.NotReady,
@@ -74,7 +74,7 @@ func dropEmptyColumns(t *status.Table) {
 	}
 }
 
-func brokerTable(found []check.Cluster, at time.Time) status.Table {
+func brokerTable(found []findings.Cluster, at time.Time) status.Table {
 	t := status.Table{
 		ID: "brokers", Title: "Brokers", Caption: "Brokers, and how ListOffsets with -6 is served on connections to them.",
 		Empty: "No broker is known yet.",
@@ -96,9 +96,9 @@ func brokerTable(found []check.Cluster, at time.Time) status.Table {
 	}
 	for _, b := range found {
 		for _, r := range b.Brokers() {
-			mark := map[check.Support]status.Mark{
-				check.Native: status.Good, check.Synthesised: status.Good,
-				check.Unsupported: status.Bad, check.Unreachable: status.Bad,
+			mark := map[findings.Support]status.Mark{
+				findings.Native: status.Good, findings.Synthesised: status.Good,
+				findings.Unsupported: status.Bad, findings.Unreachable: status.Bad,
 			}[r.Support]
 			broker := status.Texts(r.Node, r.Address, r.Rack, string(b.Name), r.AdvertisedAs, r.Kafka, r.ListOffsets, r.TieredStorage)
 			support, why := status.Cell{Text: string(r.Support), Mark: mark}, status.Cell{Text: r.Why}
@@ -154,7 +154,7 @@ func certificateTable(lives []certs.Life, now time.Time) status.Table {
 			state = status.Cell{Text: "expired", Mark: status.Bad}
 		case now.Before(l.NotBefore):
 			state = status.Cell{Text: "not valid yet", Mark: status.Bad}
-		case l.NotAfter.Sub(now) < check.ExpiresSoon:
+		case l.NotAfter.Sub(now) < findings.ExpiresSoon:
 			state.Mark = status.Warn
 		}
 		t.Rows = append(t.Rows, append(status.Texts(l.For, l.Key, l.Subject, l.NotAfter.UTC().Format(time.DateTime)), state))

@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"tiergate/cmd/tiergate/inspect/check"
 	"tiergate/cmd/tiergate/server/certs"
 	"tiergate/cmd/tiergate/server/clusters"
+	"tiergate/cmd/tiergate/server/findings"
 	"tiergate/cmd/tiergate/server/gateway"
 	"tiergate/codec"
 	"tiergate/internal/output"
@@ -41,8 +41,8 @@ func TestOneStatusPageAtATime(t *testing.T) {
 // Until the first broker has responded, the page has the addresses of the broker list.
 func TestBrokersBeforeTheirResponse(t *testing.T) {
 	c, _ := fixture.Listener(t, `{name: a, bootstrap: "127.0.0.1:1", nodes: "127.0.0.1:2-3", advertised_host: gate}`)
-	found := check.Unprobed(c, c.All()[0], []codec.Node{{NodeID: 1, Host: "kafka-1", Port: 9092, Rack: "r1"}})
-	row := brokerTable([]check.Cluster{found}, time.Time{}).Rows[0]
+	found := findings.Unprobed(c, c.All()[0], []codec.Node{{NodeID: 1, Host: "kafka-1", Port: 9092, Rack: "r1"}})
+	row := brokerTable([]findings.Cluster{found}, time.Time{}).Rows[0]
 	var texts []string
 	for _, cell := range row {
 		texts = append(texts, cell.Text)
@@ -64,7 +64,7 @@ func TestStatusOfSilentBrokers(t *testing.T) {
 	defer current.Close()
 	of := current.Load()
 	s := newStatusPage(nil)
-	s.last = &probe{of: of, began: time.Now().Add(-24 * time.Hour), found: []check.Cluster{{}}}
+	s.last = &probe{of: of, began: time.Now().Add(-24 * time.Hour), found: []findings.Cluster{{}}}
 	s.next = &probe{of: of, ended: make(chan struct{})}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -73,7 +73,7 @@ func TestStatusOfSilentBrokers(t *testing.T) {
 	if len(rows) != 1 || rows[0][1].Text != "kafka-1:9092" || rows[0][8].Text != "unknown" || rows[0][5].Text != "-" || !at.IsZero() {
 		t.Errorf("rows %+v as of %v", rows, at)
 	}
-	if got := (check.Report{Clusters: found}).Problems(); len(got) != 0 {
+	if got := (findings.Report{Clusters: found}).Problems(); len(got) != 0 {
 		t.Errorf("problems %q", got)
 	}
 }

@@ -1,7 +1,7 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-package check
+package findings
 
 import (
 	"errors"
@@ -12,11 +12,11 @@ import (
 
 // PausedLogins returns a line for each cluster in which tiergate's own logins are paused. The brokers' problems mention
 // the pause too, but only at the end of a long text, which the status page may cut off.
-func (f Report) PausedLogins() []string { return f.each(Cluster.pausedLogins) }
+func (f Report) PausedLogins() []string { return Each(f.Clusters, Cluster.pausedLogins) }
 
 func (b Cluster) pausedLogins() []string {
 	var until time.Time
-	for _, r := range b.rows() {
+	for _, r := range b.Rows() {
 		if paused, ok := errors.AsType[*lockout.Error](r.Err); ok && paused.Refused && paused.Until.After(until) {
 			until = paused.Until
 		}

@@ -1,13 +1,12 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-package check
+package findings
 
 import (
 	"crypto/x509"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"tiergate/cmd/tiergate/server/certs"
@@ -20,6 +19,16 @@ import (
 
 // ExpiresSoon is how long before the expiry of a certificate check reports it.
 const ExpiresSoon = 30 * 24 * time.Hour
+
+// CertificateProblems reports the certificates that clients or brokers refuse.
+func (f Report) CertificateProblems() []string {
+	return append(expired(f.Certificates, time.Now()), f.refusedCertificates()...)
+}
+
+// CertificateNotes reports the certificates that only some clients refuse, or that expire soon.
+func (f Report) CertificateNotes() []string {
+	return append(f.eachCertificate(Cluster.certificateNotes), expiring(f.Certificates, time.Now())...)
+}
 
 // expired reports certificates outside their validity. Those of listeners are left to refusedCertificates.
 func expired(lives []certs.Life, now time.Time) []string {
@@ -62,7 +71,7 @@ func (f Report) refusedCertificates() []string {
 
 // eachCertificate returns the lines for the certificate of every listener.
 func (f Report) eachCertificate(lines func(Cluster, config.Listener, servercert.Verdict) []string) []string {
-	return f.each(func(b Cluster) (list []string) {
+	return Each(f.Clusters, func(b Cluster) (list []string) {
 		for _, l := range b.Listeners {
 			if f.TLS == nil || l.TLS == nil {
 				continue
@@ -77,7 +86,7 @@ func (f Report) eachCertificate(lines func(Cluster, config.Listener, servercert.
 }
 
 func (b Cluster) judge(l config.Listener, sent []*x509.Certificate, stores []servercert.Store) servercert.Verdict {
-	return servercert.Judge(sent, servercert.Options{Now: time.Now(), Hosts: listeners.VerifiedHosts(l, b.known()), Stores: stores})
+	return servercert.Judge(sent, servercert.Options{Now: time.Now(), Hosts: listeners.VerifiedHosts(l, b.Known()), Stores: stores})
 }
 
 func (b Cluster) certificateProblems(l config.Listener, verdict servercert.Verdict) []string {
@@ -86,7 +95,7 @@ func (b Cluster) certificateProblems(l config.Listener, verdict servercert.Verdi
 		lacking += len(f.Hosts)
 	}
 	// A sidecar needs only the name of its own broker. Clients that bypass tiergate reach it under a name that is not known.
-	hasItsHost := l.IsDirect() && (lacking < len(listeners.VerifiedHosts(l, b.known())) || b.isBypassed(l))
+	hasItsHost := l.IsDirect() && (lacking < len(listeners.VerifiedHosts(l, b.Known())) || b.isBypassed(l))
 	var list []string
 	for _, f := range verdict.Faults {
 		if f.Hosts == nil || !hasItsHost {
@@ -99,35 +108,11 @@ func (b Cluster) certificateProblems(l config.Listener, verdict servercert.Verdi
 // isBypassed reports whether a broker of a direct listener advertises the address that tiergate connects to.
 func (b Cluster) isBypassed(l config.Listener) bool {
 	return slices.ContainsFunc(l.Direct, func(r config.Route) bool {
-		return r.Listen.Port != r.Broker.Port && b.direct[r.Broker.String()].NodeID >= 0
+		return r.Listen.Port != r.Broker.Port && b.Direct[r.Broker.String()].NodeID >= 0
 	})
 }
 
 // certificateNotes names what only Go clients refuse, such as a host in the common name, and what could not be verified.
 func (Cluster) certificateNotes(_ config.Listener, verdict servercert.Verdict) []string {
 	return append(output.Texts(verdict.OnlyGo, servercert.Fault.String), verdict.Cautions()...)
-}
-
-// andMore returns the first of the texts, and counts the others.
-func andMore(texts []string) string {
-	if len(texts) == 1 {
-		return texts[0]
-	}
-	return fmt.Sprintf("%s (and %d more)", texts[0], len(texts)-1)
-}
-
-// invalidNames reports host names of listeners with TLS that Java clients refuse. Java's
-// HostnameChecker converts the name to a javax.net.ssl.SNIHostName, which allows only letters,
-// digits and hyphens, and no dot at the end.
-func invalidNames(cfg *config.Config) []string {
-	var list []string
-	for _, l := range listeners.All(cfg) {
-		for _, h := range listeners.Hosts(l) {
-			if l.TLS != nil && (strings.Contains(h.Name, "_") || strings.HasSuffix(h.Name, ".")) {
-				list = append(list, fmt.Sprintf("listener %q: invalid TLS server name %s %s: want letters, digits, hyphens and "+
-					"inner dots only; Java clients refuse others (Illegal given domain name)", l.Name, h.Key, h.Name))
-			}
-		}
-	}
-	return list
 }

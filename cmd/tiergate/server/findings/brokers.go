@@ -1,7 +1,7 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-package check
+package findings
 
 import (
 	"cmp"
@@ -43,42 +43,42 @@ type Broker struct {
 // Brokers describes the brokers that the listeners need.
 func (b Cluster) Brokers() []Broker {
 	var list []Broker
-	for _, r := range b.rows() {
+	for _, r := range b.Rows() {
 		highest := r.Versions.ListOffsets.Highest
-		by, why := supportOf(r.Capability, b.EarliestPendingUpload)
+		by, why := SupportOf(r.Capability, b.EarliestPendingUpload)
 		list = append(list, Broker{
-			nodeID(r.Capability), r.Address(), r.Rack, r.advertisedAs(),
+			NodeID(r.Capability), r.Address(), r.Rack, r.advertisedAs(),
 			Release(r.Release, highest), upTo(highest), tieredStorage(r.Capability), by, why,
 		})
 	}
 	return list
 }
 
-// brokerRow is a broker and what each listener advertises for it.
-type brokerRow struct {
+// Row is a broker and what each listener advertises for it.
+type Row struct {
 	upstream.Capability
-	advertised []string
+	Advertised []string
 }
 
 // advertisedAs is what clients connect to, or "-".
-func (r brokerRow) advertisedAs() string { return cmp.Or(strings.Join(r.advertised, ", "), "-") }
+func (r Row) advertisedAs() string { return cmp.Or(strings.Join(r.Advertised, ", "), "-") }
 
-// rows returns every broker that a listener needs, without duplicates: those of the cluster's
+// Rows returns every broker that a listener needs, without duplicates: those of the cluster's
 // list if addresses are rewritten, those of direct listeners, and unreachable bootstrap servers.
 // Without a listener, as for the monitor alone, all brokers count.
-func (b Cluster) rows() []brokerRow {
-	var rows []brokerRow
+func (b Cluster) Rows() []Row {
+	var rows []Row
 	byAddress := map[string]int{}
 	add := func(c upstream.Capability, advertised []string) {
 		i, ok := byAddress[c.Address()]
 		if !ok || c.NodeID >= 0 && c.NodeID != rows[i].NodeID {
 			i = len(rows)
 			byAddress[c.Address()] = i
-			rows = append(rows, brokerRow{Capability: c})
+			rows = append(rows, Row{Capability: c})
 		}
-		rows[i].advertised = append(rows[i].advertised, advertised...)
+		rows[i].Advertised = append(rows[i].Advertised, advertised...)
 	}
-	for _, c := range b.nodes {
+	for _, c := range b.Nodes {
 		advertised := b.advertisedAs(c.NodeID)
 		switch {
 		case len(advertised) > 0, len(b.Listeners) == 0:
@@ -89,7 +89,7 @@ func (b Cluster) rows() []brokerRow {
 	}
 	for _, l := range b.Listeners {
 		for _, r := range l.Direct {
-			add(b.direct[r.Broker.String()], []string{"(unchanged)"})
+			add(b.Direct[r.Broker.String()], []string{"(unchanged)"})
 		}
 	}
 	return rows
@@ -116,9 +116,9 @@ func (b Cluster) advertisedAs(nodeID int32) []string {
 	return list
 }
 
-// supportOf returns how -6 is supported at a broker, and why. It uses the function that
+// SupportOf returns how -6 is supported at a broker, and why. It uses the function that
 // sessions use.
-func supportOf(c upstream.Capability, mode rewrite.PendingUpload) (by Support, why string) {
+func SupportOf(c upstream.Capability, mode rewrite.PendingUpload) (by Support, why string) {
 	if errors.Is(c.Err, errNoResponseYet) {
 		return Unknown, c.Err.Error()
 	}
@@ -159,7 +159,8 @@ func lacking(c upstream.Capability) string {
 	}
 }
 
-func nodeID(c upstream.Capability) string {
+// NodeID returns the node id of a broker, or "?".
+func NodeID(c upstream.Capability) string {
 	if c.NodeID < 0 {
 		return "?"
 	}

@@ -1,12 +1,13 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-package check
+package findings
 
 import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -15,6 +16,9 @@ import (
 	"tiergate/config"
 	"tiergate/upstream/lookup"
 )
+
+// listTime bounds the request for the topics.
+const listTime = 15 * time.Second
 
 // configAccess says for which topics the service client cannot read remote.storage.enable. For a partition of such a
 // topic without an upload, -6 is an error.
@@ -28,11 +32,11 @@ type configAccess struct {
 	err error
 }
 
-// computes reports whether tiergate computes -6 for the clients of a broker, in a cluster whose broker list is known.
-func (b Cluster) computes() bool {
+// Computes reports whether tiergate computes -6 for the clients of a broker, in a cluster whose broker list is known.
+func (b Cluster) Computes() bool {
 	onlyMonitors := len(b.Listeners) == 0 && b.Monitor != nil
-	return b.listErr == nil && !onlyMonitors && slices.ContainsFunc(b.rows(), func(r brokerRow) bool {
-		by, _ := supportOf(r.Capability, b.EarliestPendingUpload)
+	return b.ListErr == nil && !onlyMonitors && slices.ContainsFunc(b.Rows(), func(r Row) bool {
+		by, _ := SupportOf(r.Capability, b.EarliestPendingUpload)
 		return by == Synthesised
 	})
 }
@@ -46,9 +50,19 @@ func probeConfigs(ctx context.Context, of *clusters.Cluster) (a configAccess) {
 	return a
 }
 
+// ProbeEachTopic lists the topics even if Capabilities has seen no denial, because an ACL may deny single topics.
+func (b *Cluster) ProbeEachTopic(ctx context.Context, of *clusters.Cluster) {
+	if b.Computes() && !b.configs.limited {
+		b.configs.list(ctx, of)
+	}
+}
+
+// DeniesConfigs reports whether the service client may not read the configs of some topics.
+func (b Cluster) DeniesConfigs() bool { return b.configs.limited || len(b.configs.denied) > 0 }
+
 // list adds what the brokers report of the topics that the service client may describe.
 func (a *configAccess) list(ctx context.Context, of *clusters.Cluster) {
-	ctx, cancel := context.WithTimeout(ctx, monitorTime)
+	ctx, cancel := context.WithTimeout(ctx, listTime)
 	defer cancel()
 	client, err := of.Brokers.NewClient()
 	if err != nil {
@@ -90,7 +104,8 @@ func (b Cluster) lacksConfigs() bool {
 	return len(b.Tiering.TieredTopics) == 0 && (len(b.configs.denied) > 0 || b.configs.limited && !b.configs.allowed)
 }
 
-func (b Cluster) configProblems() []string {
+// ConfigProblems reports a missing DESCRIBE_CONFIGS that clients notice.
+func (b Cluster) ConfigProblems() []string {
 	switch {
 	case b.lacksConfigs():
 		return []string{b.configs.lacking()}
@@ -100,8 +115,9 @@ func (b Cluster) configProblems() []string {
 	return nil
 }
 
-func (b Cluster) configNotes() []string {
-	if b.lacksConfigs() || !b.configs.limited && len(b.configs.denied) == 0 {
+// ConfigNotes reports a missing DESCRIBE_CONFIGS that the operator may intend.
+func (b Cluster) ConfigNotes() []string {
+	if b.lacksConfigs() || !b.DeniesConfigs() {
 		return nil
 	}
 	return []string{b.configs.lacking()}

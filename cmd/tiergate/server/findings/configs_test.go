@@ -1,7 +1,7 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-package check
+package findings
 
 import (
 	"errors"
@@ -26,7 +26,7 @@ func TestConfigAccess(t *testing.T) {
 	} {
 		b := Cluster{configs: c.access}
 		b.Tiering.TieredTopics = c.listed
-		for want, lines := range map[*string][]string{&c.problem: b.configProblems(), &c.note: b.configNotes()} {
+		for want, lines := range map[*string][]string{&c.problem: b.ConfigProblems(), &c.note: b.ConfigNotes()} {
 			if got := strings.Join(lines, "\n"); (got == "") != (*want == "") || !strings.Contains(got, *want) {
 				t.Errorf("%s: got %q, want %q", name, got, *want)
 			}
