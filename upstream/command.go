@@ -15,6 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"tiergate/codec"
 	"tiergate/internal/tcp"
@@ -110,9 +111,18 @@ func (c *CommandClient) ClusterID() string { return *cmp.Or(c.cluster.id.Load(),
 // SeedBrokers returns the bootstrap servers, in their order.
 func (c *CommandClient) SeedBrokers() []*kgo.Broker { return c.current.Load().SeedBrokers() }
 
-// ApiVersions returns the API versions of a broker.
-func (c *CommandClient) ApiVersions(ctx context.Context, nodeID int32) (*kmsg.ApiVersionsResponse, error) {
-	return c.cluster.requestVersions(ctx, lookup.Reconnecting{Requestor: c.Broker(int(nodeID))})
+// VerifyCluster returns an error unless a node's address leads to the cluster of the bootstrap servers.
+func (c *CommandClient) VerifyCluster(ctx context.Context, nodeID int32) error {
+	return lookup.InCluster(ctx, c.Broker(int(nodeID)), c.ClusterID())
+}
+
+// Versions returns the API versions of a broker.
+func (c *CommandClient) Versions(ctx context.Context, nodeID int32) (*kversion.Versions, error) {
+	resp, err := c.cluster.requestVersions(ctx, lookup.Reconnecting{Requestor: c.Broker(int(nodeID))})
+	if err != nil {
+		return nil, err
+	}
+	return kversion.FromApiVersionsResponse(resp), nil
 }
 
 // NotController returns an error if a bootstrap server is known to be the port of a controller.

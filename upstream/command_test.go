@@ -63,7 +63,7 @@ func TestLeaderIsDialedAfterATimeout(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "the broker does not respond") {
 		t.Errorf("a request that is not patient has the error %v, want its dial refused", err)
 	}
-	if _, err := c.ApiVersions(Patient(t.Context()), 0); err != nil {
+	if _, err := c.Versions(Patient(t.Context()), 0); err != nil {
 		t.Errorf("the request for node 0 has failed: %v", err)
 	}
 }

@@ -3,8 +3,8 @@
 
 // Package upstream connects tiergate to the brokers. It opens the broker side of sessions, to a bootstrap server, a
 // node id or a fixed address, and it keeps the map from node ids to addresses. It also has tiergate's own Kafka
-// client, the service client, which requests broker lists and the remote.storage.enable of topics. Commands connect
-// in the same way, with a CommandClient or a Client.
+// client, the service client, which requests broker lists and the remote.storage.enable of topics. The commands connect
+// through the same code: command.go has what those that report on a cluster do differently.
 //
 // If it is configured, a second client reads the topic __remote_log_metadata. That gives the highest tiered offsets
 // for brokers that lack timestamp -5 (see HighestTiered).

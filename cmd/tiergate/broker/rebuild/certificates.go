@@ -17,6 +17,7 @@ import (
 	"strings"
 	"time"
 
+	"tiergate/cmd/tiergate/servercert"
 	"tiergate/internal/input/textfile"
 	"tiergate/internal/input/tlsfile"
 	"tiergate/internal/output"
@@ -100,7 +101,7 @@ func readPair(certName, keyName string, password tlsfile.Password) (pair tls.Cer
 func (c certificates) forHost(own *login.TLS, host string) (*tls.Certificate, error) {
 	var faults []string
 	accepted := func(what string, pair *tls.Certificate) bool {
-		err := own.Accepts(chainOf(pair), host)
+		err := own.Accepts(servercert.Sent(*pair), host)
 		if err != nil {
 			faults = append(faults, fmt.Sprintf("%s: %s", what, whyRefused(err)))
 		}
@@ -134,17 +135,6 @@ func whyRefused(err error) string {
 	return strings.TrimPrefix(err.Error(), "x509: ")
 }
 
-// chainOf returns the certificate of a pair, and its intermediates.
-func chainOf(pair *tls.Certificate) []*x509.Certificate {
-	chain := []*x509.Certificate{pair.Leaf}
-	for _, der := range pair.Certificate[1:] {
-		if c, err := x509.ParseCertificate(der); err == nil {
-			chain = append(chain, c)
-		}
-	}
-	return chain
-}
-
 // issue returns a certificate for servers only. Its key never leaves this process, so it lasts as
 // long as the issuer does.
 func issue(issuer *tls.Certificate, host string) (*tls.Certificate, error) {
@@ -172,7 +162,7 @@ func issue(issuer *tls.Certificate, host string) (*tls.Certificate, error) {
 // onlyFor returns identities that admit the subject of the broker's key, and present that key.
 func onlyFor(key *tls.Certificate, roots *x509.CertPool) (*identity.Forwarder, error) {
 	options := x509.VerifyOptions{
-		Roots: roots, Intermediates: tlsfile.Pool(chainOf(key)[1:]), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+		Roots: roots, Intermediates: tlsfile.Pool(servercert.Sent(*key)[1:]), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}
 	if _, err := key.Leaf.Verify(options); err != nil {
 		return nil, fmt.Errorf("the broker's trust store does not accept its own certificate, so tiergate cannot recognise it: %w", err)

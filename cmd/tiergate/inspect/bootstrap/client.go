@@ -14,8 +14,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kversion"
-
 	"tiergate/cmd/tiergate/server/clusters"
 	"tiergate/cmd/tiergate/shell"
 	"tiergate/config"
@@ -24,7 +22,6 @@ import (
 	"tiergate/internal/tcp"
 	"tiergate/upstream"
 	"tiergate/upstream/login"
-	"tiergate/upstream/lookup"
 )
 
 // minReadTime is the least time allowed for reading the files that the flags name, even if the command's timeout is
@@ -183,17 +180,3 @@ func (c *Client) controllerPort(err error) error {
 
 // Patient is upstream.Patient.
 func Patient(ctx context.Context) context.Context { return upstream.Patient(ctx) }
-
-// VerifyCluster returns an error unless a node's address leads to the cluster of the bootstrap server.
-func (c *Client) VerifyCluster(ctx context.Context, nodeID int32) error {
-	return lookup.InCluster(ctx, c.Broker(int(nodeID)), c.ClusterID())
-}
-
-// Versions returns the API versions of a broker.
-func (c *Client) Versions(ctx context.Context, nodeID int32) (*kversion.Versions, error) {
-	resp, err := c.ApiVersions(ctx, nodeID)
-	if err != nil {
-		return nil, err
-	}
-	return kversion.FromApiVersionsResponse(resp), nil
-}

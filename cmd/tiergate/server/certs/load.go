@@ -128,13 +128,7 @@ func chainLife(name string, chain []*x509.Certificate, known servercert.Options)
 // authoritiesLife returns the validity of the CA in a bundle that expires last, because a bundle may hold an expiring
 // CA beside its successor.
 func authoritiesLife(name, key string, list []*x509.Certificate) Life {
-	last := list[0]
-	for _, c := range list[1:] {
-		if c.NotAfter.After(last.NotAfter) {
-			last = c
-		}
-	}
-	return lifeOf(name, key, last)
+	return lifeOf(name, key, slices.MaxFunc(list, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }))
 }
 
 func lifeOf(name, key string, c *x509.Certificate) Life {
