@@ -69,8 +69,10 @@ func Open(ctx context.Context, servers []string, flags login.Flags, o Options) (
 		if c.login, c.Note, err = flags.Login(); err != nil {
 			return opts, err
 		}
-		opts = upstream.Options{BootstrapServers: c.servers, ConnectTo: c.connectTo.Lookup}
-		opts.Security = upstream.Security{SASL: c.login.SASL, Names: flags.Names(), Explain: clusters.ExplainTLSAs(flags.Names())}
+		opts = upstream.Options{
+			BootstrapServers: c.servers, ConnectTo: c.connectTo.Lookup,
+			SASL: c.login.SASL, Names: flags.Names(), Explain: clusters.ExplainTLSAs(flags.Names()),
+		}
 		if c.login.TLS != nil {
 			opts.TLS = c.observedTLS
 		}
