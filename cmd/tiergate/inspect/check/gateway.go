@@ -33,11 +33,11 @@ const offsetFetchOf42, shareFetchOf42 = 10, 2
 
 // probeGateway returns why the brokers of -b must be a gateway, or "". It asks one node.
 func (b Cluster) probeGateway(ctx context.Context, of *clusters.Cluster, software string) string {
-	i := slices.IndexFunc(b.nodes, func(c upstream.Capability) bool { return c.Err == nil && c.NodeID >= 0 })
+	i := slices.IndexFunc(b.Nodes, func(c upstream.Capability) bool { return c.Err == nil && c.NodeID >= 0 })
 	if !b.bare || i < 0 {
 		return ""
 	}
-	node := b.nodes[i]
+	node := b.Nodes[i]
 	to := directBroker{of.Brokers, node.NodeID}
 	if node.Versions.ListOffsets.Highest >= codec.ListOffsetsPendingUpload {
 		versions, err := apiVersions(ctx, to, software)
