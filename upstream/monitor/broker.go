@@ -43,6 +43,8 @@ type broker struct {
 	hasAllDirs bool
 	// latency is how long the last response with offsets took, and transfer how long the downloads of recent probes did.
 	latency, transfer time.Duration
+	// crowded is true if latency includes the wait behind the responses of many other leaders.
+	crowded bool
 	// belowFetchMax is the most bytes that are known to be less than the broker's fetch.max.bytes.
 	belowFetchMax int
 	// suspects have a closed segment among them, which the budget did not allow to find.

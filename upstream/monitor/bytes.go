@@ -59,10 +59,14 @@ func (b *broker) sizes(ctx context.Context, partitions []*Partition, now instant
 	}
 	ctx, cancel := context.WithTimeout(ctx, sizesTime)
 	defer cancel()
+	began := time.Now()
 	dirs, err := lookup.LogDirs(ctx, b.node, idsOf(partitions))
 	denied := errors.Is(err, kerr.ClusterAuthorizationFailed)
 	if err != nil && !denied {
 		return
+	}
+	if b.crowded { // This request has the same partitions, and only brokersAtOnce leaders get it at a time.
+		b.latency = min(b.latency, time.Since(began))
 	}
 	b.sizesDenied = denied
 	if denied {

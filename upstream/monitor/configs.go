@@ -34,6 +34,9 @@ const (
 	minInSyncReplicas   = "min.insync.replicas"
 )
 
+// configsAtOnce bounds the topics whose configs are in memory as text, which takes ten times as much as a topicConfig.
+const configsAtOnce = 2000
+
 // lag is the configured delay of a topic's uploads. A field is -1 if there is no delay by that measure, or if the
 // delay is unknown.
 type lag struct{ milliseconds, bytes int64 }
@@ -103,12 +106,29 @@ func (c *catalog) refreshConfigs(ctx context.Context, samples []Sample) {
 // fails, the last ones stay: alerts must not end because of that.
 func (c *catalog) readConfigs(ctx context.Context, topics []string) map[string]topicConfig {
 	began := instantOf(c.opts.Now())
-	all, err := lookup.TopicConfigs(ctx, counted{c.client, c.requests}, topics, remoteStorageEnable, copyLagTime, copyLagBytes,
-		localRetentionTime, localRetentionBytes, retentionTime, retentionBytes, copyDisable, segmentTime, segmentBytes, minInSyncReplicas)
+	configs := make(map[string]topicConfig, len(topics))
+	var err error
+	for chunk := range slices.Chunk(topics, configsAtOnce) {
+		if err == nil {
+			err = c.addConfigs(ctx, configs, chunk, began)
+			continue
+		}
+		for _, topic := range chunk {
+			if last, known := c.configs[topic]; known {
+				configs[topic] = last
+			}
+		}
+	}
 	if err != nil {
 		c.opts.Logger.Debug("the configured copy lags cannot be read", "error", err)
 	}
-	configs := make(map[string]topicConfig, len(topics))
+	return configs
+}
+
+// addConfigs is readConfigs for some of the topics. It returns the error of the request that has failed.
+func (c *catalog) addConfigs(ctx context.Context, configs map[string]topicConfig, topics []string, began instant) error {
+	all, err := lookup.TopicConfigs(ctx, counted{c.client, c.requests}, topics, remoteStorageEnable, copyLagTime, copyLagBytes,
+		localRetentionTime, localRetentionBytes, retentionTime, retentionBytes, copyDisable, segmentTime, segmentBytes, minInSyncReplicas)
 	for topic, read := range all {
 		switch last, known := c.configs[topic]; {
 		case read.Err == nil:
@@ -123,7 +143,7 @@ func (c *catalog) readConfigs(ctx context.Context, topics []string) map[string]t
 			configs[topic] = last
 		}
 	}
-	return configs
+	return err
 }
 
 func configOf(values map[string]string) (config topicConfig) {

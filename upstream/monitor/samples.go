@@ -14,6 +14,10 @@ import (
 // errNoOffsets is a sample without offsets.
 var errNoOffsets = errors.New("an offset is missing")
 
+// crowd is the number of samples above which their latency says little about the leaders. The caller requests the offsets of
+// all leaders at once, so most of that time is the wait for its own CPU, and each probe would wait twice as long for nothing.
+const crowd = 10_000
+
 // Samples are partitions that the caller has located, with the offsets that it has requested.
 type Samples struct {
 	// Partitions are sorted by topic and partition.
@@ -61,6 +65,7 @@ func (pr *Prober) RoundOf(ctx context.Context, samples Samples) *Round {
 			p.Err = errorOf(p, sampleOf[p])
 			b.latency = sampleOf[p].Latency
 		}
+		b.crowded = len(samples.Partitions) > crowd
 		return samples.Began, samples.Ended, nil
 	})
 	pr.judge(ctx, r.Partitions)

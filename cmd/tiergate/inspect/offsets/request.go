@@ -48,6 +48,7 @@ func (s source) table(ctx context.Context, topics []string, retryFor time.Durati
 	if err != nil {
 		return nil, err
 	}
+	limitGarbage(len(t.rows))
 	t.began = time.Now()
 	// Each leader gets the whole timeout, so a leader that does not respond affects only its own partitions.
 	eachLeader(t.rows, func(rows []*partitionRow) {
@@ -73,9 +74,11 @@ func locate(ctx context.Context, client *bootstrap.Client, topics []string) (*of
 		t.nodes = append(t.nodes, b.NodeID)
 	}
 	var errs []error
-	var described []kmsg.MetadataResponseTopic
+	names := make([]string, 0, len(resp.Topics))
+	described := make([]kmsg.MetadataResponseTopic, 0, len(resp.Topics))
 	for _, topic := range resp.Topics {
 		name := *cmp.Or(topic.Topic, new(""))
+		names = append(names, name)
 		switch err := kerr.ErrorForCode(topic.ErrorCode); {
 		case err != nil:
 			errs = append(errs, fmt.Errorf("topic %q: %w", name, err))
@@ -83,6 +86,8 @@ func locate(ctx context.Context, client *bootstrap.Client, topics []string) (*of
 			described = append(described, topic)
 		}
 	}
+	// kgo keeps a copy of over 1 KB for each topic. No request needs it, since each goes to a given leader.
+	client.PurgeTopicsFromClient(names...)
 	for _, at := range monitor.Placements(described) {
 		r := &partitionRow{Placement: at, server: servers[at.Leader]}
 		if at.LeaderErr != nil {
