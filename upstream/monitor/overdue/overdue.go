@@ -7,6 +7,7 @@ package overdue
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"tiergate/internal/output"
@@ -95,22 +96,23 @@ func (v Verdict) By() time.Duration {
 
 // Tally counts verdicts. The zero value has none.
 type Tally struct {
-	counts map[State]int
+	// counts has the verdicts without a state first, and then those of States. With a map, a tally for each of 100,000 topics
+	// would be most of the status page's cost.
+	counts [8]int
 	// Longest is the highest time by which a partition is overdue.
 	Longest time.Duration
 }
 
+func (s State) place() int { return slices.Index(States(), s) + 1 }
+
 // Add counts the verdict of a partition.
 func (t *Tally) Add(v Verdict) {
-	if t.counts == nil {
-		t.counts = map[State]int{}
-	}
-	t.counts[v.State]++
+	t.counts[v.State.place()]++
 	t.Longest = max(t.Longest, v.By())
 }
 
 // Count returns the number of partitions in a state.
-func (t *Tally) Count(s State) int { return t.counts[s] }
+func (t *Tally) Count(s State) int { return t.counts[s.place()] }
 
 // AllClear reports whether no partition is overdue, or may be. A delayed partition is the only one that is cleared without a
 // proof, because its proof would mean reading every segment.

@@ -23,6 +23,9 @@ const (
 	statusWriteTime = 10 * time.Second
 	// probeTime is how long a page waits for brokers. Later pages show their responses.
 	probeTime = 2 * time.Second
+	// shortProbeTime replaces it with more than fewBrokers. A probe of many brokers often takes longer than any page may
+	// wait, and one slow broker among them would delay every page.
+	shortProbeTime, fewBrokers = 500 * time.Millisecond, 16
 	// probeEvery is the least time between two connections to a broker for the page.
 	probeEvery = 15 * time.Second
 	// probeAge is the greatest age of a probe result that the page still shows.
@@ -110,7 +113,7 @@ func (s *statusPage) brokers(ctx context.Context, of *clusters.Set) ([]check.Clu
 		case <-s.next.ended:
 			s.last = s.next
 			s.next = nil
-		case <-time.After(probeTime):
+		case <-time.After(probeTimeOf(of)):
 		case <-ctx.Done():
 		}
 	}
@@ -122,6 +125,17 @@ func (s *statusPage) brokers(ctx context.Context, of *clusters.Set) ([]check.Clu
 		known = append(known, check.Unprobed(of.Config, one.NamedCluster, one.Brokers.Nodes()))
 	}
 	return known, time.Time{}
+}
+
+func probeTimeOf(of *clusters.Set) time.Duration {
+	brokers := 0
+	for _, one := range of.Clusters {
+		brokers += len(one.Brokers.Nodes())
+	}
+	if brokers > fewBrokers {
+		return shortProbeTime
+	}
+	return probeTime
 }
 
 func (s *statusPage) startProbe(of *clusters.Set) *probe {

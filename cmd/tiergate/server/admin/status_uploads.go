@@ -122,20 +122,27 @@ type group struct {
 	cluster, name string
 	// fullest is a broker's fullest disk, or nil.
 	fullest *disk
+	// weight is set by sortWorstFirst.
+	weight [6]int64
 }
 
-// worseGroupFirst sorts by what needs attention, and then by the backlog.
-func worseGroupFirst(a, b *group) int {
-	full := func(g *group) int {
+// sortWorstFirst sorts by what needs attention, and then by the backlog. It weighs each group once, because there can be
+// 100,000 of them.
+func sortWorstFirst(groups []*group) {
+	for _, g := range groups {
+		var full int64
 		if g.fullest != nil && g.fullest.nearlyFull() {
-			return 1
+			full = 1
 		}
-		return 0
+		count := func(state overdue.State) int64 { return int64(g.Count(state)) }
+		g.weight = [...]int64{full, count(overdue.Overdue), int64(len(g.causes)), count(overdue.Unknown), count(overdue.CatchingUp), g.pendingBytes}
 	}
-	return cmp.Or(cmp.Compare(full(b), full(a)), cmp.Compare(b.Count(overdue.Overdue), a.Count(overdue.Overdue)),
-		cmp.Compare(len(b.causes), len(a.causes)), cmp.Compare(b.Count(overdue.Unknown), a.Count(overdue.Unknown)),
-		cmp.Compare(b.Count(overdue.CatchingUp), a.Count(overdue.CatchingUp)), cmp.Compare(b.pendingBytes, a.pendingBytes),
-		cmp.Compare(a.cluster, b.cluster), cmp.Compare(a.name, b.name))
+	slices.SortFunc(groups, func(a, b *group) int {
+		if order := slices.Compare(b.weight[:], a.weight[:]); order != 0 {
+			return order
+		}
+		return cmp.Or(strings.Compare(a.cluster, b.cluster), strings.Compare(a.name, b.name))
+	})
 }
 
 // uploads sums up the rounds of all clusters.
@@ -153,8 +160,8 @@ func sumUp(rounds []round) *uploads {
 	for i := range rounds {
 		u.add(&rounds[i])
 	}
-	slices.SortFunc(u.topics, worseGroupFirst)
-	slices.SortFunc(u.brokers, worseGroupFirst)
+	sortWorstFirst(u.topics)
+	sortWorstFirst(u.brokers)
 	return u
 }
 

@@ -281,6 +281,20 @@ func TestSectionsAreKeptForARound(t *testing.T) {
 	}
 }
 
+// A page must be quick with 100,000 topics, so a healthy topic costs one allocation.
+func TestAllocationsForEachTopic(t *testing.T) {
+	allocations := func(topics int) float64 {
+		f := newFleet("")
+		for i := range topics {
+			f.add(fmt.Sprintf("topic-%04d", i), 2, int32(i%3), onTime)
+		}
+		return testing.AllocsPerRun(2, func() { uploadSections([]round{f.round}, query{}, "", time.Now()) })
+	}
+	if each := (allocations(3000) - allocations(1000)) / 2000; each > 1.1 {
+		t.Errorf("%.1f allocations for each topic, want 1", each)
+	}
+}
+
 // pageHandler serves the sections on uploads.
 func pageHandler(of round, problems ...string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
