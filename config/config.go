@@ -203,6 +203,11 @@ type Monitor struct {
 	// MaxPartitions limits the monitored partitions, except with `series: topic`. Each partition has up to 12 series.
 	// tiergate monitors partitions in the order of their topics' names, and only counts the rest.
 	MaxPartitions int `yaml:"max_partitions"`
+	// MaxExportedTopics limits the topics that have series of their own. The others are monitored too, and share their
+	// series.
+	//
+	// Topics in trouble come first. Each topic has about 10 series, and at most 18.
+	MaxExportedTopics int `yaml:"max_exported_topics"`
 }
 
 func (m *Monitor) setDefaults() {
@@ -211,6 +216,7 @@ func (m *Monitor) setDefaults() {
 	m.OverdueAfter = Duration(overdue.After)
 	m.FetchBudget = overdue.FetchBudget
 	m.MaxPartitions = 2000
+	m.MaxExportedTopics = 10_000
 }
 
 // Series is the finest level for which the upload monitor exports series.

@@ -12,9 +12,9 @@ import (
 func TestMonitor(t *testing.T) {
 	for block, want := range map[string]*Monitor{
 		"":              nil,
-		"monitor: {}\n": {Series: SeriesPartition, Interval: Duration(30 * time.Second), OverdueAfter: Duration(2 * time.Minute), FetchBudget: 8 << 20, MaxPartitions: 2000},
-		"monitor: {topics: [a, \"b-*\"], interval: 10s}\n": {Topics: []TopicPattern{"a", "b-*"}, Series: SeriesPartition, Interval: Duration(10 * time.Second), OverdueAfter: Duration(2 * time.Minute), FetchBudget: 8 << 20, MaxPartitions: 2000},
-		"monitor: {exclude_topics: [a], series: topic}\n":  {ExcludeTopics: []TopicPattern{"a"}, Series: SeriesTopic, Interval: Duration(30 * time.Second), OverdueAfter: Duration(2 * time.Minute), FetchBudget: 8 << 20, MaxPartitions: 2000},
+		"monitor: {}\n": {Series: SeriesPartition, Interval: Duration(30 * time.Second), OverdueAfter: Duration(2 * time.Minute), FetchBudget: 8 << 20, MaxPartitions: 2000, MaxExportedTopics: 10_000},
+		"monitor: {topics: [a, \"b-*\"], interval: 10s}\n": {Topics: []TopicPattern{"a", "b-*"}, Series: SeriesPartition, Interval: Duration(10 * time.Second), OverdueAfter: Duration(2 * time.Minute), FetchBudget: 8 << 20, MaxPartitions: 2000, MaxExportedTopics: 10_000},
+		"monitor: {exclude_topics: [a], series: topic}\n":  {ExcludeTopics: []TopicPattern{"a"}, Series: SeriesTopic, Interval: Duration(30 * time.Second), OverdueAfter: Duration(2 * time.Minute), FetchBudget: 8 << 20, MaxPartitions: 2000, MaxExportedTopics: 10_000},
 	} {
 		c, err := Parse("f", []byte(secured("", "")+block))
 		if err != nil {
@@ -25,6 +25,8 @@ func TestMonitor(t *testing.T) {
 	}
 	wantFaults(t, secured("", "")+"monitor: {series: topic, max_partitions: 5}\n",
 		`f:6:42: monitor.max_partitions: has no effect with series: topic, which monitors all partitions: remove it`)
+	wantFaults(t, secured("", "")+"monitor: {max_exported_topics: 0}\n",
+		`f:6:32: monitor.max_exported_topics: invalid value "0": want a positive number of topics; otherwise no alert names its topic`)
 	wantFaults(t, secured("", "")+"monitor: {fetch_budget: 1MiB}\n",
 		`f:6:25: monitor.fetch_budget: invalid size 1MiB: want at least 8MiB, because each probe can return a whole batch`)
 	wantFaults(t, secured("", "")+"monitor: {overdue_after: 5s}\n",

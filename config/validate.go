@@ -154,6 +154,10 @@ func (d *decoder) cluster(c located, names map[Name]string) {
 				strictyaml.Join(c.path, "monitor.max_partitions"), int64(m.MaxPartitions), "a positive number of partitions",
 				"nothing is monitored",
 			},
+			{
+				strictyaml.Join(c.path, "monitor.max_exported_topics"), int64(m.MaxExportedTopics), "a positive number of topics",
+				"no alert names its topic",
+			},
 		})
 	}
 	d.security(c)

@@ -460,6 +460,11 @@ tiering:
   # monitors partitions in the order of their topics' names, and only counts the rest.
   #max_partitions: 2000
 
+  # Limits the topics that have series of their own. The others are monitored too, and share their series.
+  #
+  # Topics in trouble come first. Each topic has about 10 series, and at most 18.
+  #max_exported_topics: 10000
+
 # Lists several clusters for one process. Each element has a unique name, and the keys of one cluster.
 # Only limits, log, admin and runtime stay at the top level.
 #clusters: [{name: orders, upstream: {bootstrap_servers: ["orders-0:9092"]}, monitor: {}}]  # example

@@ -9,7 +9,7 @@
 //
 // A Prober runs one round, without locks, and returns a Round, which never changes. Its catalog knows the topics, and it
 // has a broker for each node. A Monitor repeats the rounds, lets its surveyor work between them, and publishes the last
-// Round for the metrics and the status page.
+// Round for the metrics and the status page. It sums up each round once, and chooses the topics that get series (digest.go).
 //
 // `tiergate offsets` shows each offset with its own error, also of topics without remote storage. So it requests the offsets
 // itself, with Placements, a Reader and ReadTopics. If it needs verdicts, it passes the offsets to Prober.RoundOf.

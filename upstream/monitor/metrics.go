@@ -14,14 +14,14 @@ import (
 )
 
 // metrics are the counters of a Monitor, and the gauges of its partitions, which are made from
-// the last round when they are gathered. So a series ends with its partition.
+// the last round and its digest when they are gathered. So a series ends with its partition.
 type metrics struct {
 	opts     *Options
 	last     func() *Round
 	requests prometheus.Counter
 	rounds   *prometheus.CounterVec
 
-	skipped, duration *prometheus.Desc
+	skipped, combined, duration *prometheus.Desc
 
 	pendingUpload, latestTiered, end, pending, age, lagSeconds, lagBytes, partitions, faults *prometheus.Desc
 
@@ -62,6 +62,7 @@ func newMetrics(opts *Options, requests prometheus.Counter, last func() *Round) 
 
 		skipped:  desc("partitions_over_limit", "Partitions that are not monitored because of monitor.max_partitions."),
 		duration: desc("round_duration_seconds", "Duration of the last round."),
+		combined: desc("topics_combined", "Monitored topics that have no series of their own because of monitor.max_exported_topics."),
 
 		pendingUpload: desc("earliest_pending_upload_offset",
 			"First offset that is not in remote storage yet (-6). Absent if all is uploaded, or if the leader does not know.", one...),
@@ -148,59 +149,32 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 		c.Collect(out)
 	}
 	r := m.last()
-	partitions := r.Partitions
+	partitions, d := r.Partitions, &r.digest
 	to, now := gauges(out), m.opts.Now()
-	faults, unknown, topics := 0, map[overdue.Reason]int{}, map[string]*topicSum{}
-	var uploads overdue.Tally
-	for _, p := range partitions {
-		uploads.Add(p.Verdict())
-		if p.faulty() {
-			faults++
-		}
-		unknown[p.Progress().Unknown()]++
-		of := measure(p, r.configs[p.Topic], now)
-		if topics[p.Topic] == nil {
-			topics[p.Topic] = &topicSum{measures: of}
-		}
-		topics[p.Topic].add(of)
-		if !m.opts.ByTopic {
-			m.collectPartition(to, p, of)
+	if !m.opts.ByTopic {
+		for _, p := range partitions {
+			m.collectPartition(to, p, measure(p, r.configs[p.Topic]), now)
 		}
 	}
-	for topic, sum := range topics {
-		if topic == r.cutTopic {
-			sum.merge(measures{})
+	for _, sum := range d.topics {
+		m.collectTopic(to, sum, now)
+		if c, known := r.configs[sum.topic]; known {
+			m.collectConfig(to, sum.topic, c)
 		}
-		to.set(m.topicPartitions, float64(sum.partitions), topic)
-		to.set(m.topicUnknown, float64(sum.unknown), topic)
-		to.setKnown(m.topicPending, sum.pending, topic)
-		to.setKnown(m.topicAge, sum.age, topic)
-		to.setKnown(m.topicStalled, sum.stalled, topic)
-		to.setKnown(m.topicOverdue, sum.overdue, topic)
-		to.setKnown(m.topicLocalBytes, sum.localBytes, topic)
-		to.setKnown(m.topicPendingBytes, sum.pendingBytes, topic)
-		to.setKnown(m.topicKept, sum.kept, topic)
 	}
-	m.collectCauses(to, partitions)
+	for of, n := range d.lateByLeader {
+		to.set(m.lateByLeader, float64(n), strconv.Itoa(int(of.leader)), string(of.cause))
+	}
 	for _, dir := range r.LogDirs {
 		node := strconv.Itoa(int(dir.Node))
 		to.set(m.usableBytes, float64(dir.UsableBytes), node, dir.Path)
 		to.set(m.totalBytes, float64(dir.TotalBytes), node, dir.Path)
 	}
-	for topic, c := range r.configs {
-		to.setKnown(m.lagSeconds, value{float64(c.lag.milliseconds) / 1000, c.lag.milliseconds >= 0}, topic)
-		to.setKnown(m.lagBytes, value{float64(c.lag.bytes), c.lag.bytes >= 0}, topic)
-		disabled := 0.0
-		if c.copyDisabled {
-			disabled = 1
-		}
-		to.set(m.copyDisabled, disabled, topic)
-	}
 	for _, why := range overdue.Reasons() {
-		to.set(m.unknown, float64(unknown[why]), string(why))
+		to.set(m.unknown, float64(d.unknown[why]), string(why))
 	}
 	for _, state := range overdue.States() {
-		to.setKnown(m.states, value{float64(uploads.Count(state)), len(partitions) > 0}, string(state))
+		to.setKnown(m.states, value{float64(d.summary.Uploads.Count(state)), len(partitions) > 0}, string(state))
 	}
 	replicas := r.ReplicaStates()
 	for _, state := range survey.States() {
@@ -211,12 +185,13 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 	hidden, searched := r.Hidden()
 	to.setKnown(m.hidden, value{float64(len(hidden.Topics)), searched && (hidden.Unlisted == nil || len(hidden.Topics) > 0)})
 	to.set(m.partitions, float64(len(partitions)))
-	to.set(m.faults, float64(faults))
+	to.set(m.faults, float64(d.faults))
+	to.set(m.combined, float64(d.combined))
 	to.set(m.skipped, float64(r.overLimit))
 	to.set(m.duration, r.duration.Seconds())
 }
 
-func (m *metrics) collectPartition(to gauges, p *Partition, of measures) {
+func (m *metrics) collectPartition(to gauges, p *Partition, of measures, now time.Time) {
 	if p.Progress().Unknown() == overdue.ReasonNoOffsets {
 		return
 	}
@@ -227,35 +202,41 @@ func (m *metrics) collectPartition(to gauges, p *Partition, of measures) {
 	offset(m.latestTiered, p.LatestTiered)
 	offset(m.pendingUpload, p.PendingUpload)
 	to.setKnown(m.pending, of.pending, labels...)
-	to.setKnown(m.age, of.age, labels...)
+	to.setKnown(m.age, of.age(now), labels...)
 	to.setKnown(m.stalled, of.stalled, labels...)
 	to.setKnown(m.overdue, of.overdue, labels...)
 	to.setKnown(m.localBytes, of.localBytes, labels...)
 	to.setKnown(m.pendingBytes, of.pendingBytes, labels...)
 	to.setKnown(m.kept, of.kept, labels...)
+	if p.verdict.State == overdue.Overdue {
+		to.set(m.lateInfo, 1, append(labels, strconv.Itoa(int(p.Leader)), string(p.verdict.Cause))...)
+	}
 }
 
-// collectCauses exports where uploads are overdue, and why. A healthy cluster has none of these series.
-func (m *metrics) collectCauses(to gauges, partitions []*Partition) {
-	type group struct{ name, cause string }
-	byTopic, byLeader := map[group]int{}, map[group]int{}
-	for _, p := range partitions {
-		if p.verdict.State != overdue.Overdue {
-			continue
-		}
-		leader, cause := strconv.Itoa(int(p.Leader)), string(p.verdict.Cause)
-		byTopic[group{p.Topic, cause}]++
-		byLeader[group{leader, cause}]++
-		if !m.opts.ByTopic {
-			to.set(m.lateInfo, 1, p.Topic, strconv.Itoa(int(p.Partition)), leader, cause)
-		}
+func (m *metrics) collectTopic(to gauges, sum *topicSum, now time.Time) {
+	topic := sum.topic
+	to.set(m.topicPartitions, float64(sum.partitions), topic)
+	to.set(m.topicUnknown, float64(sum.unknown), topic)
+	to.setKnown(m.topicPending, sum.pending, topic)
+	to.setKnown(m.topicAge, sum.age(now), topic)
+	to.setKnown(m.topicStalled, sum.stalled, topic)
+	to.setKnown(m.topicOverdue, sum.overdue, topic)
+	to.setKnown(m.topicLocalBytes, sum.localBytes, topic)
+	to.setKnown(m.topicPendingBytes, sum.pendingBytes, topic)
+	to.setKnown(m.topicKept, sum.kept, topic)
+	for cause, n := range sum.late {
+		to.set(m.lateByTopic, float64(n), topic, string(cause))
 	}
-	for g, n := range byTopic {
-		to.set(m.lateByTopic, float64(n), g.name, g.cause)
+}
+
+func (m *metrics) collectConfig(to gauges, topic string, c topicConfig) {
+	to.setKnown(m.lagSeconds, value{float64(c.lag.milliseconds) / 1000, c.lag.milliseconds >= 0}, topic)
+	to.setKnown(m.lagBytes, value{float64(c.lag.bytes), c.lag.bytes >= 0}, topic)
+	disabled := 0.0
+	if c.copyDisabled {
+		disabled = 1
 	}
-	for g, n := range byLeader {
-		to.set(m.lateByLeader, float64(n), g.name, g.cause)
-	}
+	to.set(m.copyDisabled, disabled, topic)
 }
 
 type gauges chan<- prometheus.Metric
@@ -287,20 +268,31 @@ func higher(a, b value) value {
 func plus(a, b value) value { return value{a.number + b.number, a.known && b.known} }
 
 // measures say how far a partition or a topic is uploaded.
-type measures struct{ pending, age, stalled, overdue, localBytes, pendingBytes, kept value }
+type measures struct {
+	pending, stalled, overdue, localBytes, pendingBytes, kept value
+	// oldest is the earliest known timestamp of a first pending record, or zero.
+	oldest time.Time
+}
 
-func measure(p *Partition, config topicConfig, now time.Time) measures {
+// age is the only value that changes between two rounds. A timestamp in the future has none.
+func (m *measures) age(now time.Time) value {
+	if !m.oldest.IsZero() && now.After(m.oldest) {
+		return value{now.Sub(m.oldest).Seconds(), true}
+	}
+	return value{0, m.pending == value{0, true}}
+}
+
+func measure(p *Partition, config topicConfig) measures {
 	local := value{float64(p.size), p.sized}
 	pending, known := p.Progress().Pending()
 	if !known {
 		return measures{localBytes: local}
 	}
-	age, hasAge := p.Age(now)
 	bytes, hasBytes := p.PendingBytes()
 	due, hasDue := p.Overdue()
 	return measures{
 		pending:      value{float64(pending), true},
-		age:          value{age.Seconds(), hasAge || pending == 0},
+		oldest:       p.Oldest,
 		stalled:      value{p.stall.Grew.since(p.stall.Since), true},
 		overdue:      value{due.Seconds(), hasDue},
 		localBytes:   local,
@@ -311,17 +303,37 @@ func measure(p *Partition, config topicConfig, now time.Time) measures {
 
 // topicSum combines the measures of partitions. It begins with those of the first one.
 type topicSum struct {
+	topic string
 	measures
 	partitions, unknown int
+	// late counts the overdue partitions by cause. It is nil if there is none.
+	late      map[overdue.Cause]int
+	catchesUp bool
+	claim
 }
 
-func (t *topicSum) add(of measures) {
-	t.partitions++
-	if t.partitions > 1 {
-		t.merge(of)
+// sumOf returns the sum of a single partition.
+func sumOf(p *Partition, config topicConfig) topicSum {
+	sum := topicSum{topic: p.Topic, measures: measure(p, config), partitions: 1, catchesUp: p.verdict.State == overdue.CatchingUp}
+	if !sum.pending.known {
+		sum.unknown = 1
 	}
-	if !of.pending.known {
-		t.unknown++
+	if p.verdict.State == overdue.Overdue {
+		sum.late = map[overdue.Cause]int{p.verdict.Cause: 1}
+	}
+	return sum
+}
+
+func (t *topicSum) add(other *topicSum) {
+	t.merge(other.measures)
+	t.partitions += other.partitions
+	t.unknown += other.unknown
+	t.catchesUp = t.catchesUp || other.catchesUp
+	for cause, n := range other.late {
+		if t.late == nil {
+			t.late = map[overdue.Cause]int{}
+		}
+		t.late[cause] += n
 	}
 }
 
@@ -330,7 +342,9 @@ func (t *topicSum) merge(of measures) {
 	t.localBytes = plus(t.localBytes, of.localBytes)
 	t.pendingBytes = plus(t.pendingBytes, of.pendingBytes)
 	t.kept = higher(t.kept, of.kept)
-	t.age = higher(t.age, of.age)
+	if t.oldest.IsZero() || !of.oldest.IsZero() && of.oldest.Before(t.oldest) {
+		t.oldest = of.oldest
+	}
 	t.stalled = higher(t.stalled, of.stalled)
 	// A segment that is on time says nothing about a partition that is unknown, and must not resolve its alert.
 	longest := max(t.overdue.number, of.overdue.number)

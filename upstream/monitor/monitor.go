@@ -31,6 +31,9 @@ type Monitor struct {
 	// After Start, only its goroutine uses these.
 	prober   *Prober
 	surveyor *surveyor
+	// digest is that of the prober's round digested.
+	digest   digest
+	digested *Round
 	// failing is true if the log says that rounds fail.
 	failing bool
 
@@ -93,10 +96,16 @@ func (m *Monitor) Last() *Round {
 	return m.last
 }
 
-// publish replaces the last round by that of the prober, with the latest results of the surveyor.
+// publish replaces the last round by that of the prober, with its digest and the latest results of the surveyor.
 func (m *Monitor) publish() {
+	if m.digested != m.prober.last {
+		m.digested = m.prober.last
+		m.digest = digestOf(m.digested, m.digest, m.opts.MaxExportedTopics)
+	}
 	r := *m.prober.last
+	r.digest = m.digest
 	r.replicas = m.surveyor.replicas
+	r.replicaStates, r.offlineReplicas = r.countReplicas()
 	r.hidden = m.surveyor.hidden
 	m.mu.Lock()
 	defer m.mu.Unlock()

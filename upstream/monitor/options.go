@@ -56,6 +56,9 @@ type Options struct {
 	// MaxPartitions bounds the partitions, and with them the series. The first ones are
 	// monitored, in the order of their topics' names.
 	MaxPartitions int
+	// MaxExportedTopics bounds the topics that have series of their own. The others are monitored too, and share one set
+	// of series. Default: no limit.
+	MaxExportedTopics int
 	// OverdueAfter is how long a closed segment may be due for upload. Default: overdue.After.
 	OverdueAfter time.Duration
 	// FetchBudget is the bytes of records that may be fetched from each leader in 30 seconds. Default: overdue.FetchBudget.

@@ -26,6 +26,10 @@ type Round struct {
 	// A Monitor adds the results of its surveyor. hidden is nil before the first search.
 	replicas map[string]topicReplicas
 	hidden   *survey.Hidden
+	// It also adds the sums that a scrape or a page would otherwise wait for.
+	digest          digest
+	replicaStates   map[survey.State]int
+	offlineReplicas int
 }
 
 // findings are what a round has learned about the monitor's own work.
@@ -55,21 +59,19 @@ func (r *Round) Hidden() (_ survey.Hidden, ok bool) {
 }
 
 // OfflineReplicas returns the number of replicas of the monitored topics whose log directory has failed.
-func (r *Round) OfflineReplicas() (n int) {
-	for _, of := range r.replicas {
-		n += of.offline
-	}
-	return n
-}
+func (r *Round) OfflineReplicas() int { return r.offlineReplicas }
 
 // ReplicaStates returns the number of replicas of the monitored topics in each state. Those that
-// have not been read yet are unknown.
-func (r *Round) ReplicaStates() map[survey.State]int {
+// have not been read yet are unknown. Callers must not change the result.
+func (r *Round) ReplicaStates() map[survey.State]int { return r.replicaStates }
+
+func (r *Round) countReplicas() (_ map[survey.State]int, offline int) {
 	counts, unknown := map[survey.State]int{}, 0
 	for _, p := range r.Partitions {
 		unknown += int(p.replicas)
 	}
 	for _, of := range r.replicas {
+		offline += of.offline
 		counts[survey.Intact] += of.intact
 		counts[survey.Building] += of.building
 		for _, state := range of.harmful {
@@ -78,5 +80,5 @@ func (r *Round) ReplicaStates() map[survey.State]int {
 		unknown -= of.intact + of.building + len(of.harmful)
 	}
 	counts[survey.Unknown] = max(unknown, 0)
-	return counts
+	return counts, offline
 }

@@ -36,7 +36,8 @@ func (m *Monitor) Summary() Summary {
 	if m == nil {
 		return Summary{}
 	}
-	s := m.Last().summary()
+	s := m.Last().digest.summary
+	s.Doubts = slices.Clone(s.Doubts) // Other callers share the digest.
 	longestRound := max(m.opts.Interval, minRoundTime) + attemptsTime + transactionsTime + 2*agesTime + surveyTime
 	age := m.opts.Now().Sub(s.At)
 	if s.At.IsZero() {

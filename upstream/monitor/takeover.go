@@ -20,6 +20,7 @@ func (m *Monitor) Inherit(old *Monitor) {
 		r.at = last.at
 	}
 	m.prober.last = r
+	m.digest = last.digest // The same topics keep their series.
 	m.prober.catalog.configs = r.configs
 	m.surveyor.replicas = monitoredOf(last.replicas, m.opts)
 	m.publish()

@@ -154,6 +154,8 @@ func newMonitor(of config.NamedCluster, to *upstream.Cluster, log *slog.Logger, 
 		return nil, err
 	}
 	return monitor.New(monitor.Options{
+		MaxExportedTopics: of.Monitor.MaxExportedTopics,
+
 		Topics: texts(of.Monitor.Topics), ExcludeTopics: texts(of.Monitor.ExcludeTopics), Uploads: UploadsOf(of.EarliestPendingUpload, to),
 		Client: client, Interval: time.Duration(of.Monitor.Interval), MaxPartitions: of.Monitor.MaxPartitions,
 		OverdueAfter: time.Duration(of.Monitor.OverdueAfter), FetchBudget: int64(of.Monitor.FetchBudget),
