@@ -28,7 +28,7 @@ func LoadUpstreams(path string) ([]NamedCluster, error) {
 		if t := of.Upstream.TLS; t != nil {
 			t.ClientIdentity = nil
 		}
-		all = append(all, NamedCluster{Name: of.Name, Upstream: of.Upstream})
+		all = append(all, NamedCluster{Name: of.Name, Upstream: of.Upstream, Monitor: of.Monitor})
 	}
 	return all, nil
 }

@@ -456,6 +456,12 @@ tiering:
   # Raise it if verdicts or ages are missing because batches are large.
   #fetch_budget: 8MiB
 
+  # Lets the monitor do without READ on its topics. Most partitions are then unverified, and a closed segment
+  # can wait unnoticed.
+  #
+  # No command with this file fetches their records, and pending records have no age.
+  #without_read: false
+
   # Limits the monitored partitions, except with series: topic. Each partition has up to 12 series. tiergate
   # monitors partitions in the order of their topics' names, and only counts the rest.
   #max_partitions: 2000

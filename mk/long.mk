@@ -65,8 +65,8 @@ guest-%: .cache/guest/%/kernel .cache/tools/$(GOTESTSUM)/gotestsum
 	$(ON_GUEST) .ci/guest bin/guest/$*/tiergate-loadtest demo --tiergate bin/guest/$*/tiergate
 	@$(ON_GUEST) $(GOTEST) -exec "'$(CURDIR)/.ci/guest'" -timeout 1h -p 1 $(DATA_PLANE)
 
-soak: build ## 40 minutes with faults on real brokers, and whether operators see each of them
-	cd deploy/monitoring && $(GO) test -tags soak -count 1 -timeout 1h -v ./soak
+soak: build ## 75 minutes with faults on real brokers, and whether operators see each of them
+	cd deploy/monitoring && $(call tier,release) $(GO) test -tags soak -count 1 -timeout 2h -v ./soak
 
 abuse: build ## attacks while 50 clients use the proxy, beside HAProxy; writes bin/abuse
 	bin/tiergate-loadtest abuse --strict --tiergate bin/tiergate --out bin/abuse

@@ -116,7 +116,7 @@ func TestCheckOfTheMonitor(t *testing.T) {
 		"patterns are not regular expressions: * stands for any text, ? for any character\n"
 	for monitor, want := range map[string]string{
 		`{topics: ["ord*"]}`:                        "",
-		`{topics: ["ord*", "pay*"]}`:                `PROBLEM: User:tiergate lacks READ on the topic "payments", so the upload monitor cannot tell whether pending records are on time there` + "\n",
+		`{topics: ["ord*", "pay*"]}`:                `PROBLEM: User:tiergate lacks READ on the topic "payments", so the upload monitor cannot tell whether pending records are on time there (to do without READ, set monitor.without_read: true)` + "\n",
 		`{exclude_topics: ["c*", "p*", "s*"]}`:      "",
 		`{topics: [".*", orders, sessions, order]}`: `note: ".*"` + syntax + `note: "sessions"` + syntax + `note: "order"` + syntax,
 	} {

@@ -25,7 +25,7 @@ type InitCmd struct {
 func (c *InitCmd) Help() string {
 	return `Reads the broker list, and prints a configuration. ` +
 		`It names three brokers as bootstrap servers, so that tiergate can start while one is down. ` +
-		`The upload monitor is on in it, unless you add --no-monitor. ` +
+		`The upload monitor is on in it, unless you add --no-monitor. With --without-read, it needs no READ on the topics. ` +
 		`The configuration refers to the file of --command-config, or to other files and variables, and never contains a secret. ` +
 		`Notes on standard error say what is left to do. "tiergate check" then prints the commands for any ACLs that tiergate lacks.
 

@@ -33,6 +33,7 @@ In a terminal, the verdict follows the table: which partitions are overdue, why,
 		`--check prints only the verdict, and waits until there is one, and until the causes are known. ` +
 		`It also ends if only a missing ACL or an old broker prevents a verdict. ` +
 		`While partitions are catching up, it waits until they are on time, or until --timeout. ` +
+		`With --without-read, or monitor.without_read in the configuration, it needs no READ on the topics, but a closed segment can wait unnoticed. ` +
 		`The command changes nothing in the cluster.
 
 A narrow terminal shows fewer columns. --watch shows as many partitions as fit: overdue ones first, and then the largest backlog. ` +
@@ -56,7 +57,7 @@ Examples:
 
 Exit codes:
 
-    0   every offset was returned; with --check, no partition is overdue or catching up
+    0   every offset was returned; with --check, no partition is overdue or catching up, or none is known to be with --without-read
     1   the configuration is invalid, no broker can be reached, or a topic does not exist
     2   some offsets are missing because of errors, or because a broker is too old
     4   with --check: a partition is overdue

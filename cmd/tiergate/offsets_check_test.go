@@ -132,7 +132,7 @@ func TestCheckGivesNoFalseAllClear(t *testing.T) {
 		"an empty topic, or is it": {sim.Kafka41, noConfigs, "sensors", `^No listed partition is known to upload`},
 		"an old broker":            {sim.Kafka38, func(*sim.Cluster) {}, "orders", `unknown whether 3 partitions(?s:.*)\(unsupported\)`},
 		"no DESCRIBE_CONFIGS":      {sim.Kafka41, noConfigs, "*", `^It is unknown whether (?s:.*)DESCRIBE_CONFIGS`},
-		"no READ":                  {sim.Kafka43, deny(kmsg.Fetch, kerr.TopicAuthorizationFailed), "orders", `without READ on the topic`},
+		"no READ":                  {sim.Kafka43, deny(kmsg.Fetch, kerr.TopicAuthorizationFailed), "orders", `without READ on the topic: .*--without-read`},
 		"a hidden topic": {
 			sim.Kafka41, func(c *sim.Cluster) { hide(c, "payments") }, "*", `^It is unknown whether .*\nThese topics are hidden.*: payments\.`,
 		},

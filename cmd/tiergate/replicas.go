@@ -17,7 +17,7 @@ func (c *ReplicasCmd) Help() string {
 	return `Requests the offsets of every replica of the topics with remote storage, and prints one line per replica: ` +
 		`whether it is in sync, the offsets of its log start, local start and end, its lag in records, and its state. ` +
 		`It also compares the uploads with __remote_log_metadata, which needs READ on that topic. ` +
-		`Each broker reads one record from remote storage. If READ on the topics is denied, or after a timeout or a quota, ` +
+		`Each broker reads one record from remote storage. If READ on the topics is denied or the configuration has monitor.without_read, or after a timeout or a quota, ` +
 		`the output says that remote storage was not read, and the exit code does not change. ` +
 		`Problems come first, with what to do. The command changes nothing, and needs no proxy.
 

@@ -38,6 +38,7 @@ func TestUploadAlerts(t *testing.T) {
 		"an upload of 10 minutes": {series: []string{due + "0x20 0+60x10 0x60"}},
 		"copying disabled":        {series: []string{without + "0x90", `tiergate_monitor_partitions_unknown{reason="copy_disabled"} 3x90`}},
 		"delayed":                 {series: []string{due + "0x90", unread + "0x90", `tiergate_monitor_partition_states{state="delayed"} 3x90`}},
+		"unverified":              {series: []string{due + "0x90", unread + "0x90", `tiergate_monitor_partition_states{state="unverified"} 3x90`}},
 		// The first copies of a large backlog take some minutes, in which the partitions are overdue.
 		"catching up": {series: []string{
 			due + "_x2 121+60x4 0x83", unread + "0x90", `tiergate_monitor_topic_oldest_pending_age_seconds{topic="t"} 34128000-300000x90`,
@@ -72,9 +73,12 @@ func TestUploadAlerts(t *testing.T) {
 		"a topic without offsets": {[]string{unread + "1x90", without + "1x90"}, "TiergateUploadsUnread 10-90"},
 		"no tiered topic":         {[]string{"tiergate_monitor_partitions 0x90"}, "TiergateMonitorWatchesNothing 10-90"},
 		"no topic config":         {[]string{unread + "0x90", overLimit + "0x90"}, "TiergateOverdueUnknown 15-90"},
-		"and frozen brokers":      {[]string{unread + "0x29 1x2 0x57", overLimit + "0x90"}, "TiergateOverdueUnknown 15-90"},
-		"a topic over the limit":  {[]string{unread + "0x90", overLimit + "2x90"}, "TiergateUploadsOverLimit 10-90"},
-		"future timestamps":       {[]string{kept + "0+60x60 0x30", started + "-86400x90"}, "TiergateLocalRetentionOverdue 41-61"},
+		"no READ, and a short outage": {
+			[]string{unread + "0x90", overLimit + "0x90", due + "_x3 121+60x3 0x2"}, "TiergateOverdueUnknown 29-90",
+		},
+		"and frozen brokers":     {[]string{unread + "0x29 1x2 0x57", overLimit + "0x90"}, "TiergateOverdueUnknown 15-90"},
+		"a topic over the limit": {[]string{unread + "0x90", overLimit + "2x90"}, "TiergateUploadsOverLimit 10-90"},
+		"future timestamps":      {[]string{kept + "0+60x60 0x30", started + "-86400x90"}, "TiergateLocalRetentionOverdue 41-61"},
 		"and tiergate restarts": {
 			[]string{kept + "0+60x44 _x2 0 0+60x35 0x9", started + "-86400x44 _x2 2800x50"}, "TiergateLocalRetentionOverdue 41-85",
 		},

@@ -82,6 +82,7 @@ func addCopies(all []*Partition, configs map[string]topicConfig, now instant, co
 	took, long := map[kind][]time.Duration{}, map[int32]int{}
 	for _, p := range all {
 		copies, ok := copiesOf(p)
+		p.knowsCopies = ok
 		p.copyTime = instant(copies.Took.Milliseconds())
 		if copies.Outcome == remotemetadata.Finished && copies.Broker == p.Leader {
 			p.copied = instant(copies.Last) + p.copyTime
@@ -126,7 +127,7 @@ func (p *Partition) mayBeLate(c topicConfig) bool {
 	if !c.known() || c.copyDisabled || l.First == l.LogEnd {
 		return false
 	}
-	return !l.onTime() && (l.Wait != nil || p.exceedsSegment(c) || p.readDenied || l.LargeBatch > 0) || l.proved() && l.Wait.Delay.State != delayOver
+	return !l.onTime() && (l.Wait != nil || p.exceedsSegment(c) || p.isUnread() || l.LargeBatch > 0) || l.proved() && l.Wait.Delay.State != delayOver
 }
 
 // addAttempts adds the partition's latest copies. A started copy proves that the segment is closed and due, whatever the

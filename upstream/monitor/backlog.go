@@ -61,6 +61,8 @@ type backlog struct {
 	Elected             instant
 	// Wait is nil unless a closed segment was found since the segment of First was last active.
 	Wait *wait
+	// Unread is nil unless the topic is not read.
+	Unread *unread
 }
 
 // wait is what is known of the closed segments of a partition.
@@ -88,6 +90,8 @@ type segment struct {
 	ClosedBy, Due instant
 	Delay         delay
 	Hold          blocker
+	// EndsBy is a log end at which the segment was closed, or 0. Only an unread partition needs it.
+	EndsBy int64
 	// Attempts are those of the metadata topic, as of the time Read.
 	Attempts attempts
 	Read     instant
@@ -103,6 +107,9 @@ type segment struct {
 func (l backlog) inherited() backlog {
 	if l.Wait != nil {
 		l.Wait = new(*l.Wait)
+	}
+	if l.Unread != nil {
+		l.Unread = new(*l.Unread)
 	}
 	return l
 }
@@ -267,11 +274,15 @@ func (l *backlog) needsMark() bool {
 	return w.Mark >= known && l.Seen-w.Marked >= l.probeEvery()
 }
 
-// markClosed records that the segment of the mark was closed by a time, and so were all before it.
-func (l *backlog) markClosed(at instant) {
+// proveUpTo records that the segment of an offset was closed by a time, and so were all before it.
+func (l *backlog) proveUpTo(offset int64, at instant) {
 	l.prove(at)
-	w := l.Wait
-	w.Closed = thin(slices.Concat(w.Closed, []sample{{w.Mark + 1, at}}))
+	l.Wait.Closed = thin(slices.Concat(l.Wait.Closed, []sample{{offset + 1, at}}))
+}
+
+// markClosed records that the segment of the mark was closed by a time.
+func (l *backlog) markClosed(at instant) {
+	l.proveUpTo(l.Wait.Mark, at)
 	l.moveMark()
 }
 

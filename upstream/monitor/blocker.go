@@ -67,11 +67,13 @@ func (b *broker) askBlocker(questions []question, p *Partition, by horizon, offs
 		}
 	}
 	switch {
-	case h.Passed >= by, h.By == by && h.Offset == offset, by == highWatermark && !p.hasLogEnd:
+	case h.Passed >= by, h.By == by && h.Offset == offset && !p.isUnread(), by == highWatermark && !p.hasLogEnd:
 	case offset >= next:
 		answer(true)
 	case offset <= l.First:
 		answer(false)
+	case p.isUnread():
+		p.inferBlocker(by, offset, answer)
 	case !b.isDenied(p.Topic):
 		*h = blocker{Passed: h.Passed}
 		questions = append(questions, question{Partition: p, offset: l.First, answer: answer, likely: len(questions) == 0})
@@ -83,7 +85,7 @@ func (b *broker) askBlocker(questions []question, p *Partition, by horizon, offs
 func (pr *Prober) findTransactions(ctx context.Context, all []*Partition) {
 	all = where(all, func(p *Partition) bool {
 		w := p.backlog.Wait
-		return p.Err == nil && w != nil && w.Hold.By == lastStable && !w.Hold.Asked
+		return p.Err == nil && w != nil && w.Hold.By == lastStable && !w.Hold.Asked && !p.isUnread() // DescribeProducers needs READ.
 	})
 	if len(all) == 0 {
 		return

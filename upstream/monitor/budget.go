@@ -52,8 +52,9 @@ type budget struct {
 	promised bool
 	// broken is true if the last Fetch has failed, and throttled if a quota was the reason.
 	broken, throttled bool
-	// denied are the topics without READ.
-	denied lookup.DeniedTopics
+	// denied are the topics without READ. withoutRead is Options.WithoutRead, which stands for a denial of them all.
+	denied      lookup.DeniedTopics
+	withoutRead bool
 }
 
 // beginRound gives back the bytes and the denials for the time that has passed.
@@ -98,7 +99,7 @@ func (b *budget) lack() overdue.Gap {
 	return overdue.NoTime
 }
 
-func (b *budget) isDenied(topic string) bool { return b.denied.Paused(topic) }
+func (b *budget) isDenied(topic string) bool { return b.withoutRead || b.denied.Paused(topic) }
 
 // groupSize returns how many of the first questions one probe may have.
 func groupSize(questions []question) int {

@@ -23,6 +23,7 @@
 //	  DescribeLogDirs              for all of its partitions; other brokers get it too, for their space
 //	  ListOffsets                  the log end, where records may hide above the high watermark
 //	  Fetch                        which pending segments are closed (evidence.go, inquiry.go, probe.go, pilot.go)
+//	  ListOffsets                  the log end and the last stable offset, of topics without READ (unread.go)
 //	  ListOffsets, Fetch           what holds back a closed segment that may be late (delay.go, blocker.go)
 //	__remote_log_metadata  what is new in it, and more while a partition may be late (attempts.go)
 //	from each leader:
@@ -75,8 +76,15 @@
 // counts only after a later probe with the pilot has taken its whole wait. Without a pilot, a group with a closed segment is
 // left to later rounds for as long as it is on time, because a healthy leader uploads that segment meanwhile.
 //
-// A topic without READ cannot be probed. Its partitions are unknown until more has been appended without an upload than
-// segment.bytes or segment.ms allow, and overdue 2 minutes later. Each upload begins that time again.
+// # Without READ
+//
+// A topic without READ cannot be probed (unread.go). A segment is then known to be closed once its copy has begun, or once more
+// has been appended behind one of its records than segment.bytes or segment.ms allow. It is overdue 2 minutes later. A high
+// watermark or a last stable offset counts as the cause if it stands still while nothing is copied.
+//
+// Other partitions with pending records are unknown. With Options.WithoutRead they are unverified, unless a copy has failed, the
+// last stable offset has stood still for 2 minutes, or too few replicas are in sync. At first they stay unknown until the last
+// stable offset has moved, and for up to 2 minutes if more than a segment seems to be pending.
 //
 // # What the evidence cannot show
 //

@@ -38,22 +38,10 @@ func (b *broker) gather(ctx context.Context, partitions []*Partition, clock func
 	b.ask(ctx, b.followUps(questions, clock), logEnd)
 	for _, p := range partitions {
 		p.unprobed = b.lack()
-		p.readDenied = b.isDenied(p.Topic)
-		p.proveByAppends(b.configs[p.Topic])
 	}
+	b.watchUnread(ctx, partitions)
 	b.findDelays(ctx, where(partitions, func(p *Partition) bool { return p.backlog.proved() }))
 	b.findBlockers(ctx, where(partitions, func(p *Partition) bool { return isLate(p) && !late[p] }))
-}
-
-// proveByAppends stands in for the probes that are denied. An append applies the config, so it shows what that suggests.
-func (p *Partition) proveByAppends(c topicConfig) {
-	switch l := &p.backlog; {
-	case !p.readDenied || c.copyDisabled || !c.known() || l.First == l.LogEnd:
-	case p.stall.GrewAfter >= c.since && p.stall.fillsSegment(c):
-		l.prove(l.Seen)
-	case !l.proved():
-		l.Wait = nil
-	}
 }
 
 func where(partitions []*Partition, keep func(*Partition) bool) (kept []*Partition) {

@@ -114,7 +114,7 @@ func newMetrics(opts *Options, requests prometheus.Counter, last func() *Round) 
 		topicAge:     desc("topic_oldest_pending_age_seconds", "Highest known oldest_pending_age_seconds of the topic's partitions.", "topic"),
 		topicStalled: desc("topic_upload_stalled_seconds", "Highest known upload_stalled_seconds of the topic's partitions.", "topic"),
 		topicOverdue: desc("topic_upload_overdue_seconds", "Highest known upload_overdue_seconds of the topic's partitions. "+
-			"Absent if one partition is unknown and none is overdue.", "topic"),
+			"Absent if one partition is unknown and none is overdue, except for 2 minutes after a recovery.", "topic"),
 
 		lateInfo: desc("overdue_partition_info",
 			"1 for each overdue partition. The cause is empty if it is not known.", "topic", "partition", "leader", "cause"),
@@ -170,6 +170,9 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 	for topic, sum := range topics {
 		if topic == r.cutTopic {
 			sum.merge(measures{})
+		}
+		if _, recovered := r.troubles.recovered[topic]; recovered {
+			sum.overdue.known = true
 		}
 		to.set(m.topicPartitions, float64(sum.partitions), topic)
 		to.set(m.topicUnknown, float64(sum.unknown), topic)

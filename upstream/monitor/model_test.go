@@ -80,6 +80,8 @@ type leader struct {
 
 	// noRead and noMetadata say that the monitor lacks READ on the topic, and on __remote_log_metadata.
 	noRead, noMetadata bool
+	// withoutRead is monitor.without_read.
+	withoutRead bool
 	// The monitor's link has a latency, and takes transfer for each response. throttles, unless it is nil, says whether the
 	// next Fetch is throttled. With lies, every probe looks punctual.
 	latency, transfer time.Duration
@@ -384,7 +386,7 @@ func (l *leader) gather() *Partition {
 		p.stall.observeSize(p.Leader, p.size)
 		clock := func() time.Time { return time.UnixMilli(int64(l.now)) }
 		l.broker.configs = map[string]topicConfig{"t": l.seen}
-		l.broker.latency = l.latency
+		l.broker.latency, l.broker.withoutRead = l.latency, l.withoutRead
 		l.broker.gather(context.Background(), []*Partition{p}, clock)
 	}
 	return p

@@ -46,7 +46,7 @@ func (n *notices) logDenials(logger *slog.Logger, brokers map[int32]*broker) {
 	topics = slices.Compact(topics)
 	if added := without(topics, n.unreadable); len(added) > 0 {
 		logger.Warn("the upload monitor has no age of pending records: grant READ on the topics to the service client",
-			"topics", len(added), "first", added[0], "remedy", printsACLs)
+			"topics", len(added), "first", added[0], "remedy", printsACLs, "alternative", "set monitor.without_read: true")
 	}
 	if withoutSizes && !n.withoutSizes {
 		logger.Info("the upload monitor cannot read the sizes of logs, so it exports no bytes: " +

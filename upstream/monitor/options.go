@@ -60,6 +60,8 @@ type Options struct {
 	OverdueAfter time.Duration
 	// FetchBudget is the bytes of records that may be fetched from each leader in 30 seconds. Default: overdue.FetchBudget.
 	FetchBudget int64
+	// WithoutRead sends no request that needs READ on the monitored topics, and lets their partitions be unverified.
+	WithoutRead bool
 	// NoAges leaves out the timestamps of pending records, each of which costs a batch.
 	NoAges bool
 	// RemoteStorage says which topics are tiered.

@@ -33,7 +33,9 @@ type Partition struct {
 	// inSync is the size of the ISR.
 	inSync, leaderEpoch int32
 	// These flags hold for one round. hasLogEnd means that backlog.LogEnd was requested in it.
-	hasLogEnd, belowMinISR, readDenied bool
+	hasLogEnd, belowMinISR bool
+	// withoutRead is Options.WithoutRead. knowsCopies is true if __remote_log_metadata has been read.
+	withoutRead, knowsCopies bool
 	// unprobed is why the leader may have left questions open in this round.
 	unprobed overdue.Gap
 	// copyTime is how long the partition's last copy took. copied is when it finished, unless another has begun since.

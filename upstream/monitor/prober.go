@@ -178,6 +178,7 @@ func (pr *Prober) broker(id int32) *broker {
 	if b == nil {
 		b = newBroker(id)
 		b.least = max(b.least, pr.opts.FetchBudget)
+		b.withoutRead = pr.opts.WithoutRead
 		b.takesTurns = pr.opts.takesTurns()
 		b.storage, b.uploads = pr.client, pr.opts.Uploads
 		b.reader = NewReader(b, b.storage, b.uploads)

@@ -40,7 +40,7 @@ type Sample struct {
 
 // RoundOf is Round for a caller that shows each offset and its error, and therefore requests the offsets itself. The
 // round has a partition for each sample, in the same order. Whatever is not found out before ctx ends is unknown. RoundOf
-// needs DESCRIBE_CONFIGS and READ on the tiered topics.
+// needs DESCRIBE_CONFIGS on the tiered topics, and READ unless Options.WithoutRead is set.
 func (pr *Prober) RoundOf(ctx context.Context, samples Samples) *Round {
 	r := &Round{Partitions: make([]*Partition, len(samples.Partitions)), at: samples.Began}
 	pr.client.beginRound(r.at)

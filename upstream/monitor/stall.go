@@ -57,8 +57,16 @@ func (s *stall) observe(p *Partition, now instant) {
 		*s = stall{}
 	case s.Since == 0 || s.First != first || p.End < s.End:
 		*s = stall{First: first, Since: now, End: p.End, Grew: now}
-	case p.End > s.End:
-		s.End = p.End
+	default:
+		s.follow(p.End, now)
+	}
+	s.Seen = now
+}
+
+// follow adds the end of a round.
+func (s *stall) follow(end int64, now instant) {
+	if end > s.End {
+		s.End = end
 		s.Grew = now
 		s.GrewAfter = s.Seen
 	}
@@ -73,7 +81,8 @@ func (s *stall) observeSize(node int32, size int64) {
 	s.Size, s.SizeOn = size, node
 }
 
-// fillsSegment reports whether more was appended than one segment takes, by size or by time.
+// fillsSegment reports whether more was appended than one segment takes, by size or by time. Only an append applies the
+// config, so there must have been one since the config was read.
 func (s *stall) fillsSegment(c topicConfig) bool {
-	return c.segmentBytes > 0 && s.Appended > c.segmentBytes || s.Grew.exceeds(s.Since, c.segmentMs)
+	return s.GrewAfter >= c.since && (c.segmentBytes > 0 && s.Appended > c.segmentBytes || s.Grew.exceeds(s.Since, c.segmentMs))
 }

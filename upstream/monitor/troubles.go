@@ -20,6 +20,8 @@ import (
 type troubles struct {
 	// late are the partitions that were overdue when their state was last known.
 	late map[identity]bool
+	// recovered has the topics whose last late partition has recovered lately, with that time.
+	recovered map[string]time.Time
 	// logged is the number of overdue partitions in the last line that counted all of them.
 	logged int
 	// causes are those that were logged since a partition became late.
@@ -43,7 +45,9 @@ type dirID struct {
 // the partitions: without that list, nothing is known to have begun or ended.
 func (t *troubles) logChanges(opts *Options, r, last *Round) {
 	logger := opts.Logger
-	t.logOverdue(logger, r.Partitions)
+	before := t.late
+	t.logOverdue(logger, r)
+	t.noteRecoveries(r, before)
 	t.logDisks(logger, r.LogDirs)
 
 	nothing := r.nothing != nil
@@ -64,19 +68,19 @@ func (t *troubles) logChanges(opts *Options, r, last *Round) {
 // logOverdue logs the first and the last late partition, each doubling of their number, and each cause once.
 // A late partition stays late while its state is unknown, so
 // the restart of a leader during an outage does not look like the end of the outage.
-func (t *troubles) logOverdue(logger *slog.Logger, all []*Partition) {
+func (t *troubles) logOverdue(logger *slog.Logger, r *Round) {
 	before := t.late
 	t.late = map[identity]bool{}
 	var late []*Partition
 	stillMonitored, catchingUp := false, 0
-	for _, p := range all {
+	for _, p := range r.Partitions {
 		was := before[p.identity()]
 		stillMonitored = stillMonitored || was
 		switch state := p.verdict.State; {
 		case state == overdue.Overdue:
 			late = append(late, p)
 			t.late[p.identity()] = true
-		case state == overdue.Unknown && was && p.verdict.Gap != overdue.NoRead:
+		case state == overdue.Unknown && was && !p.lacksOnlyRead(r.configs[p.Topic]):
 			t.late[p.identity()] = true
 		case state == overdue.CatchingUp:
 			catchingUp++
@@ -104,6 +108,29 @@ func (t *troubles) logOverdue(logger *slog.Logger, all []*Partition) {
 			t.causes[cause] = true
 		}
 	}
+}
+
+// lacksOnlyRead reports whether an unknown partition shows no sign of trouble. It may stay unknown for good.
+func (p *Partition) lacksOnlyRead(c topicConfig) bool {
+	return p.verdict.Gap == overdue.NoRead && p.verdict.Evidence == overdue.Evidence{} && !p.mayHaveWaited(c)
+}
+
+// noteRecoveries finds the topics that are no longer late. The alerts carry the last overdue time on while a topic's series is
+// absent, so the series must show a recovery for some scrapes, even if a partition is unknown.
+func (t *troubles) noteRecoveries(r *Round, lateBefore map[identity]bool) {
+	recovered := map[string]time.Time{}
+	for topic, at := range t.recovered {
+		if r.at.Sub(at) <= overdue.After {
+			recovered[topic] = at
+		}
+	}
+	for id := range lateBefore {
+		recovered[id.topic] = r.at
+	}
+	for id := range t.late {
+		delete(recovered, id.topic)
+	}
+	t.recovered = recovered
 }
 
 // lateFields describes overdue partitions by the first one.

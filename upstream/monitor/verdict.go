@@ -24,6 +24,14 @@ func (pr *Prober) judge(ctx context.Context, all []*Partition) {
 
 // verdictBy turns what is proved about a partition into a state and a cause. It does no I/O.
 func (p *Partition) verdictBy(c topicConfig) overdue.Verdict {
+	v := p.verdictOnProofs(c)
+	if p.isUnread() {
+		return p.verdictOnUnread(v, c)
+	}
+	return v
+}
+
+func (p *Partition) verdictOnProofs(c topicConfig) overdue.Verdict {
 	l := &p.backlog
 	switch {
 	case errors.Is(p.Err, overdue.ReasonCopyDisabled), p.Err == nil && c.copyDisabled:
@@ -40,7 +48,7 @@ func (p *Partition) verdictBy(c topicConfig) overdue.Verdict {
 		return p.verdictOnClosed(c)
 	case l.onTime():
 		return overdue.Verdict{State: overdue.OnTime}
-	case p.readDenied:
+	case p.isUnread():
 		return overdue.Without(overdue.NoRead)
 	case l.LargeBatch > 0:
 		return overdue.Without(overdue.LargeBatch)

@@ -364,13 +364,10 @@ func hasTime(p *Partition) bool {
 
 // Where slow copies cannot be proved, the overdue time must stay absent, so that TiergateOverdueUnknown fires.
 func TestUnprovedSlowCopiesGetNoAllClear(t *testing.T) {
-	for name, c := range map[string]struct {
-		lag    lag
-		noRead bool
-	}{"a delay in time": {lag: lag{300_000, -1}}, "a delay in bytes": {lag: lag{-1, 20_000}}, "no READ": {noRead: true}} {
+	for name, delay := range map[string]lag{"a delay in time": {300_000, -1}, "a delay in bytes": {-1, 20_000}} {
 		for _, noMetadata := range []bool{false, true} {
-			l := newLeader(topicConfig{segmentBytes: 2000, segmentMs: math.MaxInt64, canDelay: true, lag: c.lag})
-			l.copyTime, l.noRead, l.noMetadata = 20*second, c.noRead, noMetadata
+			l := newLeader(topicConfig{segmentBytes: 2000, segmentMs: math.MaxInt64, canDelay: true, lag: delay})
+			l.copyTime, l.noMetadata = 20*second, noMetadata
 			l.run(15, 90, 0)
 			for range 40 {
 				l.pass(90, hundred, 0)

@@ -34,8 +34,6 @@ import (
 // `for` are divided by it. Scrapes every 2 s stand for scrapes every 20 s.
 const pace = 10
 
-const scrapeEvery = 2 * time.Second
-
 // server is what a Prometheus server does: it scrapes one tiergate and evaluates the alerts.
 type server struct {
 	t      *testing.T
@@ -52,9 +50,16 @@ type server struct {
 // startServer scrapes the admin address until the test ends.
 func startServer(t *testing.T, admin string) *server {
 	t.Helper()
+	return startServerAt(t, admin, pace)
+}
+
+// startServerAt is startServer with another pace. With 1, the rules are those of alerts.yaml.
+func startServerAt(t *testing.T, admin string, pace time.Duration) *server {
+	t.Helper()
+	scrapeEvery := 20 * time.Second / pace
 	db := teststorage.New(t)
 	s := &server{
-		t: t, alerts: fasterAlerts(t), expected: map[string]int{}, surprises: map[string]time.Time{},
+		t: t, alerts: fasterAlerts(t, pace), expected: map[string]int{}, surprises: map[string]time.Time{},
 		query: rules.EngineQueryFunc(promqltest.NewTestEngine(t, false, 5*time.Minute/pace, 1_000_000), db),
 	}
 	scraper, err := scrape.NewManager(&scrape.Options{DiscoveryReloadOnStartup: true}, nil, nil, db, nil, prometheus.NewRegistry())
@@ -67,7 +72,7 @@ func startServer(t *testing.T, admin string) *server {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { _ = scraper.Run(targets) })
-	running.Go(func() { s.evaluate(ctx) })
+	running.Go(func() { s.evaluate(ctx, scrapeEvery/2) })
 	t.Cleanup(func() {
 		cancel()
 		scraper.Stop()
@@ -77,7 +82,7 @@ func startServer(t *testing.T, admin string) *server {
 }
 
 // fasterAlerts returns the rules of alerts.yaml with their times divided by pace.
-func fasterAlerts(t *testing.T) []*rules.AlertingRule {
+func fasterAlerts(t *testing.T, pace time.Duration) []*rules.AlertingRule {
 	t.Helper()
 	text, err := os.ReadFile("../alerts.yaml")
 	must(t, err)
@@ -88,7 +93,7 @@ func fasterAlerts(t *testing.T) []*rules.AlertingRule {
 	}
 	var all []*rules.AlertingRule
 	for _, r := range groups.Groups[0].Rules {
-		expr, err := promQL.ParseExpr(strings.ReplaceAll(r.Expr, " * 60", fmt.Sprint(" * 60 / ", pace))) // minutes in a threshold
+		expr, err := promQL.ParseExpr(strings.ReplaceAll(r.Expr, " * 60", fmt.Sprint(" * 60 / ", int(pace)))) // minutes in a threshold
 		must(t, err)
 		parser.Inspect(expr, func(n parser.Node, _ []parser.Node) error {
 			switch n := n.(type) {
@@ -106,8 +111,8 @@ func fasterAlerts(t *testing.T) []*rules.AlertingRule {
 }
 
 // evaluate evaluates the rules until ctx ends, and notes alerts that nobody expects.
-func (s *server) evaluate(ctx context.Context) {
-	tick := time.NewTicker(time.Second)
+func (s *server) evaluate(ctx context.Context, every time.Duration) {
+	tick := time.NewTicker(every)
 	defer tick.Stop()
 	for {
 		select {

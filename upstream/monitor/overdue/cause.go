@@ -95,13 +95,20 @@ const (
 	MayBeQueued
 	// LargeBatch: the leader does not delay the probe, which may be because the batch is larger than fetch.max.bytes.
 	LargeBatch
+	// NotWatched: without READ, a large backlog or an open transaction has not been watched for long enough. That ends within After.
+	NotWatched
+	// NoSizes: without READ, and with neither the sizes of logs nor the metadata topic, no trouble would show.
+	NoSizes
 )
 
 // Closes reports whether further looks can close the gap, without a change of the cluster.
-func (g Gap) Closes() bool { return g != NoConfig && g != NoRead }
+func (g Gap) Closes() bool { return g != NoConfig && g != NoRead && g != NoSizes }
 
 // IsBudget reports whether the gap is due to a budget of tiergate.
 func (g Gap) IsBudget() bool { return g == NoBytes || g == NoTime }
+
+// Unnoticed is the limit of the state Unverified.
+const Unnoticed = "without READ, a closed segment can wait unnoticed"
 
 // Finding says what was seen of a partition, such as "one copy has been running for 18 minutes". It is empty if the
 // partition is on time.
@@ -125,6 +132,8 @@ func (v Verdict) Finding() string {
 		return "copies finish, and the backlog falls"
 	case Delayed:
 		return "the topic's config delays the upload of its closed segments"
+	case Unverified:
+		return "nothing shows trouble, but " + Unnoticed
 	case CopyDisabled:
 		return "remote.log.copy.disable is set"
 	case Unknown:
@@ -161,7 +170,12 @@ func (v Verdict) ofGap() string {
 	case NoConfig:
 		return "the topic's config could not be read, which needs DESCRIBE_CONFIGS"
 	case NoRead:
-		return "closed segments cannot be found without READ on the topic"
+		return "closed segments cannot be found without READ on the topic: " +
+			"grant it, or choose monitor.without_read (--without-read of tiergate offsets)"
+	case NotWatched:
+		return "a closed segment or a transaction may be waiting, and without READ only time can show that"
+	case NoSizes:
+		return "without READ on the topic, late uploads show only with DESCRIBE on the cluster, or with READ on __remote_log_metadata"
 	case NotProbed:
 		return "the leader's segments have not been probed yet"
 	case Throttled:

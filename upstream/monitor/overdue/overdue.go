@@ -45,6 +45,9 @@ const (
 	// Delayed: the topic delays uploads with remote.copy.lag.ms or remote.copy.lag.bytes. Nothing suggests that the delay
 	// of its oldest closed segment is over, but that is not verified.
 	Delayed State = "delayed"
+	// Unverified: the operator has chosen to do without READ on the topic, and nothing shows trouble. A closed segment can
+	// wait unnoticed.
+	Unverified State = "unverified"
 	// Unknown: the partition may be on time or overdue.
 	Unknown State = "unknown"
 	// CopyDisabled: the operator has disabled uploads.
@@ -52,7 +55,9 @@ const (
 )
 
 // States returns all states.
-func States() []State { return []State{OnTime, Overdue, CatchingUp, Delayed, Unknown, CopyDisabled} }
+func States() []State {
+	return []State{OnTime, Overdue, CatchingUp, Delayed, Unverified, Unknown, CopyDisabled}
+}
 
 // Verdict is what is known of a partition's uploads.
 type Verdict struct {
@@ -76,7 +81,7 @@ func (v Verdict) Time() (_ time.Duration, known bool) {
 	switch v.State {
 	case Overdue:
 		return v.Due, true
-	case OnTime: // The alerts compare the time with After, and must not fire within a longer limit.
+	case OnTime, Unverified: // The alerts compare the time with After, and must not fire within a longer limit.
 		return min(v.Due, After), true
 	case CatchingUp, Delayed, CopyDisabled:
 		return 0, true
@@ -112,8 +117,8 @@ func (t *Tally) Add(v Verdict) {
 // Count returns the number of partitions in a state.
 func (t *Tally) Count(s State) int { return t.counts[s] }
 
-// AllClear reports whether no partition is overdue, or may be. A delayed partition is the only one that is cleared without a
-// proof, because its proof would mean reading every segment.
+// AllClear reports whether no partition is overdue, or may be. Only two states are cleared without a proof: that of a delayed
+// partition would mean reading every segment, and the operator has chosen to do without that of an unverified one.
 func (t *Tally) AllClear() bool { return t.Count(Overdue)+t.Count(Unknown)+t.Count(CatchingUp) == 0 }
 
 // By returns a text such as "by up to 18 minutes" for the partitions that are overdue.

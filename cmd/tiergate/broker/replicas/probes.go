@@ -16,6 +16,9 @@ import (
 
 // This file is about the one batch that each broker reads without --read.
 
+var errReadForbidden = errors.New("--read fetches records, but the configuration has monitor.without_read: " +
+	"in place of the file, give --bootstrap-servers and a login that has READ on the topics")
+
 // nodesWith returns the nodes whose read had one of these outcomes, in order.
 func (r report) nodesWith(outcomes ...survey.Read) (nodes []int32) {
 	for _, one := range r.rows {
@@ -39,6 +42,8 @@ func (r report) probes() string {
 	switch {
 	case r.read || len(r.rows) == 0:
 		return ""
+	case r.withoutRead:
+		return "Remote storage was not read because of monitor.without_read, so a wrong bucket or key would not be noticed."
 	case len(read) == 0 && len(unread) == 0:
 		return "Remote storage was not read, since no intact replica depends on it."
 	case len(read) == 0:

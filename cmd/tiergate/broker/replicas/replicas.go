@@ -82,6 +82,8 @@ type report struct {
 	node     *int32
 	read     bool
 	tools    tools
+	// withoutRead is monitor.without_read of the configuration.
+	withoutRead bool
 }
 
 func (r report) isComplete() bool {
@@ -113,6 +115,9 @@ func (c *Options) List(ctx context.Context, software string, out, stderr io.Writ
 		fmt.Fprintln(stderr, "note:", program.Printable(client.Note))
 	}
 	defer client.Close()
+	if c.Read && client.WithoutRead {
+		return &program.Exit{Code: program.ExitUsage, Err: errReadForbidden}
+	}
 	if c.Watch {
 		return c.watch(ctx, client, out, stderr)
 	}
@@ -140,10 +145,10 @@ func (c *Options) List(ctx context.Context, software string, out, stderr io.Writ
 func (c *Options) request(ctx context.Context, client *bootstrap.Client, earlier []*survey.Partition, onProgress func(survey.Progress)) (report, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	found := report{node: c.Node, read: c.Read, tools: tools{client.Tools()}, login: client.ToolsLogin()}
+	found := report{node: c.Node, read: c.Read, tools: tools{client.Tools()}, login: client.ToolsLogin(), withoutRead: client.WithoutRead}
 	opts := survey.Options{
 		Timeout: c.Timeout / 6, Node: c.Node, OnProgress: onProgress,
-		Read: c.Read, Sample: c.Sample, Probe: true, Transactions: c.Read, RemoteLog: true, Earlier: earlier,
+		Read: c.Read, Sample: c.Sample, Probe: !client.WithoutRead, Transactions: c.Read, RemoteLog: true, Earlier: earlier,
 		Elections: true, Repeats: repeats,
 	}
 	seen, err := offsets.Topics(ctx, client, c.Topic)

@@ -59,6 +59,8 @@ type Client struct {
 	login    login.Login
 	// Note says which keys of a properties file are ignored, or is empty.
 	Note string
+	// WithoutRead is monitor.without_read of the file. A command then fetches no topic but __remote_log_metadata.
+	WithoutRead bool
 
 	// responded is set once any broker has sent a frame.
 	responded atomic.Bool

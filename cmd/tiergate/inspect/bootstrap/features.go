@@ -6,6 +6,7 @@ package bootstrap
 import (
 	"cmp"
 	"context"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -17,7 +18,8 @@ import (
 
 // Features are the flags that switch features of a generated configuration on or off.
 type Features struct {
-	NoMonitor             bool `help:"Turn off the upload monitor, which reports late uploads on the status page, in the log and in metrics."`
+	NoMonitor             bool `xor:"monitor" help:"Turn off the upload monitor, which reports late uploads on the status page, in the log and in metrics."`
+	WithoutRead           bool `xor:"monitor" help:"Let the upload monitor do without READ on the topics. A closed segment can then wait unnoticed."`
 	AnyListOffsetsVersion bool `help:"Write any_list_offsets_version: true, which is the default: clients that lack version 11 of ListOffsets get -6 too." hidden:""`
 }
 
@@ -41,7 +43,13 @@ func (f Features) keys(ctx context.Context, client survey.Client) string {
 // monitorKey returns the YAML lines for the upload monitor.
 func (f Features) monitorKey(ctx context.Context, client survey.Client) string {
 	const purpose = " # reports late uploads on the status page, in the log and in metrics\n"
-	const withoutLimit = "monitor: {series: topic}" + purpose
+	monitor := func(keys ...string) string {
+		if f.WithoutRead {
+			keys = append(keys, "without_read: true")
+		}
+		return "monitor: {" + strings.Join(keys, ", ") + "}" + purpose
+	}
+	withoutLimit := monitor("series: topic")
 	if f.NoMonitor {
 		return "# monitor: {}" + purpose
 	}
@@ -64,7 +72,7 @@ func (f Features) monitorKey(ctx context.Context, client survey.Client) string {
 	case mayHideTopics(ctx, client, visible):
 		return "# ACLs may hide topics from this login. In a small cluster, monitor: {} also has metrics for each partition.\n" + withoutLimit
 	}
-	return "monitor: {}" + purpose
+	return monitor()
 }
 
 // mayHideTopics reports whether the cluster can have other topics than the visible ones, as it does before tiergate's ACLs exist.

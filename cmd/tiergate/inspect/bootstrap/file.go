@@ -52,6 +52,7 @@ func (f ConfigFile) Open(ctx context.Context, servers []string, flags login.Flag
 		}
 		c.servers = listeners.BootstrapServers(of)
 		c.connectTo = of.Upstream.ConnectTo
+		c.WithoutRead = of.Monitor != nil && of.Monitor.WithoutRead
 		c.hosts = of.Upstream.Hosts
 		c.security, err = clusters.SecurityOf(of)
 		return err

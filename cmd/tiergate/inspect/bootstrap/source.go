@@ -48,6 +48,8 @@ func NewSource(flag, argument string, cluster Flags, at Ports, features Features
 		return s, errors.New("a configuration file already sets the brokers, TLS, SASL and ports: use either the file or the flags")
 	case s.File != "" && s.NoMonitor:
 		return s, errors.New("--no-monitor works only with --bootstrap-servers: in a configuration file, remove the key monitor")
+	case s.File != "" && s.WithoutRead:
+		return s, errors.New("--without-read works only with --bootstrap-servers: in a configuration file, set monitor.without_read: true")
 	case s.File != "" && s.AnyListOffsetsVersion:
 		return s, errors.New("--any-list-offsets-version works only with --bootstrap-servers: in a configuration file, any_list_offsets_version is true by default")
 	}

@@ -77,6 +77,7 @@ func TestACLsOfEachFeature(t *testing.T) {
 	f(withListener, 11, all)
 	f(withListener+"earliest_pending_upload: off", 8, all)
 	f(withListener+"monitor: {}", 10, read+" --topic '*'", describe+" --cluster", transactions)
+	f(withListener+"monitor: {without_read: true}", 10, all, "--operation Read"+metadata)
 	f(withSidecar, 10, all)
 	f(withSidecar+"replica_bootstrap: off", 11, all)
 	f(`monitor: {topics: [order, "ord*", "o?x", "-a", pay, old], exclude_topics: [pay]}`, 10,
@@ -97,6 +98,18 @@ func TestACLsThatAreEffectiveAreLeftOut(t *testing.T) {
 	})
 	wantLine(t, "problems, if only future topics lack it", b.missing.problems, "")
 	wantLine(t, "notes", b.missing.notes, "lacks READ on all topics")
+}
+
+func TestMonitorWithoutRead(t *testing.T) {
+	known := catalog{topics: []string{"orders"}}
+	b := judged(t, "monitor: {without_read: true}", 10, authorization{}, known, func(p permission) bool {
+		return p.operation != kmsg.ACLOperationRead || p.resource == metadataTopic
+	})
+	wantCommands(t, b)
+	wantLine(t, "problems", b.missing.problems, "")
+
+	b = judged(t, "monitor: {without_read: true}", 10, authorization{}, known, func(p permission) bool { return p.resource != theCluster })
+	wantLine(t, "problems without sizes", b.missing.problems, "has no sizes of logs")
 }
 
 func TestACLThatDenies(t *testing.T) {

@@ -94,11 +94,17 @@ func (b Cluster) monitorNeeds(known catalog) (needs []need) {
 	scopes := monitorScopes(b.Monitor, known)
 	for _, scope := range outermost(scopes) {
 		topics := slices.DeleteFunc(slices.Clone(monitored), func(name string) bool { return !scope.covers(topic(name)) })
-		for _, n := range []need{
+		onTopics := []need{
 			{permission: permission{kmsg.ACLOperationDescribe, scope}, without: "the upload monitor cannot see such topics"},
 			{permission: permission{kmsg.ACLOperationDescribeConfigs, scope}, without: "the upload monitor counts no upload as overdue there"},
-			{permission: permission{kmsg.ACLOperationRead, scope}, without: "the upload monitor cannot tell whether pending records are on time there"},
-		} {
+		}
+		if !b.Monitor.WithoutRead {
+			onTopics = append(onTopics, need{
+				permission: permission{kmsg.ACLOperationRead, scope},
+				without:    "the upload monitor cannot tell whether pending records are on time there (to do without READ, set monitor.without_read: true)",
+			})
+		}
+		for _, n := range onTopics {
 			n.feature = forMonitor
 			n.topics = topics
 			n.parts = scope.inside(scopes)
@@ -113,10 +119,16 @@ func (b Cluster) monitorNeeds(known catalog) (needs []need) {
 			without: "the upload monitor cannot tell failing, hanging and waiting copies apart",
 		})
 	}
-	return append(needs, need{
+	sizes := need{
 		permission: permission{kmsg.ACLOperationDescribe, theCluster}, feature: forMonitor,
 		without: "the upload monitor has no bytes and disks, and cannot name the topics that ACLs hide from it",
-	}, need{
+	}
+	if b.Monitor.WithoutRead { // Naming a transaction would need READ too.
+		sizes.without = "the upload monitor has no sizes of logs, by which it finds closed segments without READ"
+		sizes.essential = true
+		return append(needs, sizes)
+	}
+	return append(needs, sizes, need{
 		permission: permission{kmsg.ACLOperationDescribe, allTransactions}, feature: forMonitor,
 		without: "the upload monitor may not be able to name an open transaction that blocks uploads",
 	})

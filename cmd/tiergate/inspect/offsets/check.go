@@ -79,7 +79,7 @@ func (c *Options) repeatUntilSettled(ctx context.Context, client *bootstrap.Clie
 		case err != nil:
 			waitsFor = "the brokers: " + err.Error()
 		default:
-			fmt.Fprint(notes, table.probingNote())
+			fmt.Fprint(notes, c.probingNote(table))
 			rd := verdicts.addVerdicts(ctx, table, overdue.TimeFor(overdue.RoundRequests, table.latency(), c.roundTime()))
 			turnsLate := rd.exitCode() == exitLate && (last == nil || last.exitCode() != exitLate)
 			if turnsLate { // The operator should not wait for that news.

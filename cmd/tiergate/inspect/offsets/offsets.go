@@ -43,6 +43,7 @@ type Options struct {
 	Every            time.Duration `placeholder:"TIME" help:"Time between two tables with --watch, and between two rounds with --check (5s). With --watch, the default grows to 30s for leaders with 1,000 partitions, to spare them."`
 	OverdueAfter     time.Duration `placeholder:"TIME" help:"How long a closed segment may be due for upload before its partition is overdue (2m). Raise it if healthy copies take longer."`
 	FetchBudget      budget        `placeholder:"SIZE" help:"Records that may be fetched from each leader in 30 s (8MiB). Raise it if verdicts or ages are missing because batches are large."`
+	WithoutRead      bool          `help:"Give verdicts without READ on the topics, and fetch none of their records. Partitions without a sign of trouble are unverified, and --check exits with 0."`
 
 	bootstrap.Forwards `embed:""`
 	login.Flags        `embed:"" group:"Connecting with TLS and SASL"`
@@ -95,6 +96,7 @@ func (c *Options) List(ctx context.Context, software string, out, stderr io.Writ
 		fmt.Fprintln(stderr, "note:", program.Printable(client.Note))
 	}
 	defer client.Close()
+	c.WithoutRead = c.WithoutRead || client.WithoutRead
 	c.tools = tools{Kafka: client.Tools(), login: client.ToolsLogin()}
 	switch {
 	case c.Check:
@@ -126,7 +128,7 @@ func (c *Options) once(ctx context.Context, client *bootstrap.Client, size outpu
 	}
 	fmt.Fprint(stderr, table.notes())
 	if !c.JSON && size != (output.Size{}) {
-		fmt.Fprint(stderr, table.probingNote())
+		fmt.Fprint(stderr, c.probingNote(table))
 		rd := c.newJudge(client).addVerdicts(ctx, table, glanceTime)
 		text := "\n" + rd.report(size, c.tools, withCommands)
 		if rd.waitsFor() != "" {

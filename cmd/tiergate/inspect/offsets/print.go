@@ -105,7 +105,7 @@ func (r *partitionRow) overdueText() string {
 		return "no"
 	case overdue.CopyDisabled:
 		return "-"
-	case overdue.CatchingUp, overdue.Delayed, overdue.Unknown:
+	case overdue.CatchingUp, overdue.Delayed, overdue.Unverified, overdue.Unknown:
 	}
 	return string(r.verdict.State)
 }
@@ -221,7 +221,7 @@ func (t *offsetTable) printJSON(w io.Writer, kafka tools) error {
 
 func (line *partitionJSON) addVerdict(r *partitionRow, kafka tools) {
 	state := r.verdict.State
-	if due, known := r.verdict.Time(); known && state != overdue.CopyDisabled {
+	if due, known := r.verdict.Time(); known && state != overdue.CopyDisabled && state != overdue.Unverified {
 		line.Overdue, line.OverdueSeconds = new(state == overdue.Overdue), new(due.Seconds())
 	}
 	if r.untiered() {

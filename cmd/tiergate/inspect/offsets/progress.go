@@ -48,6 +48,14 @@ func (t *offsetTable) probingNote() string {
 	return fmt.Sprintf("note: looking for closed segments in %s, which takes about 7 s for each 1,000 of a leader\n", countPartitions(len(t.rows)))
 }
 
+// probingNote is that of the table, unless nothing is probed.
+func (c *Options) probingNote(t *offsetTable) string {
+	if c.WithoutRead {
+		return ""
+	}
+	return t.probingNote()
+}
+
 // computedNote is for a table whose -6 does not come from the brokers.
 const computedNote = "note: tiergate has computed the earliest pending upload offset (-6) from other offsets, " +
 	"because a leader does not serve it.\n"

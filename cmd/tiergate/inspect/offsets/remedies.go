@@ -140,7 +140,7 @@ func (t tools) endTransactions(rows []*partitionRow) []shell.Step {
 	known := shell.Step{Do: shell.Run, Text: "Do not abort a transaction that its coordinator knows, because a job that is restored can still commit it. " +
 		"Otherwise the coordinator aborts it after its timeout. This shows the transaction and that timeout:"}
 	find := shell.Step{Do: shell.Run, Text: "No coordinator has shown this transaction to tiergate, " +
-		"which needs DESCRIBE on its transactional id. This shows the producer:"}
+		"which needs READ on the topic and DESCRIBE on its transactional id. This shows the producer:"}
 	abort := shell.Step{Do: shell.Delete, Text: "Run this as a user who may describe all transactional ids. " +
 		"It aborts the transaction only if find-hanging lists it, which takes 15 minutes without a write. " +
 		"Its records in this partition are then lost to read_committed consumers:"}

@@ -54,6 +54,7 @@ func (rd *round) report(size output.Size, kafka tools, shown detail) string {
 func (rd *round) headline() string {
 	uploads, partitions := rd.tally()
 	late, unknown := uploads.Count(overdue.Overdue), uploads.Count(overdue.Unknown)
+	unverified := uploads.Count(overdue.Unverified)
 	var sentences []string
 	if late > 0 {
 		sentences = append(sentences, share(late, partitions)+" overdue, "+uploads.By()+".")
@@ -74,8 +75,13 @@ func (rd *round) headline() string {
 		sentences = append(sentences, "No listed partition is known to upload to remote storage.")
 	case rd.hidden.Any():
 		sentences = append(sentences, "It is unknown whether partitions of hidden topics are overdue.")
+	case unverified > 0:
+		sentences = append(sentences, "No partition is known to be overdue.")
 	default:
 		sentences = append(sentences, "No partition is overdue.")
+	}
+	if unverified > 0 {
+		sentences = append(sentences, share(unverified, partitions)+" unverified: "+overdue.Unnoticed+".")
 	}
 	if n := uploads.Count(overdue.OnTime); late == 0 && n > 0 && anyTiered {
 		sentences = append(sentences, share(n, partitions)+" on time.")
@@ -119,8 +125,12 @@ func (rd *round) backlog() []string {
 }
 
 func (rd *round) hiddenText() (text string) {
+	operation := "READ"
+	if rd.withoutRead {
+		operation = "DESCRIBE"
+	}
 	if topics := rd.hidden.Topics; len(topics) > 0 {
-		text = "These topics are hidden, and need READ and DESCRIBE_CONFIGS to be checked: " + program.Printable(output.Listed(topics)) + ".\n"
+		text = "These topics are hidden, and need " + operation + " and DESCRIBE_CONFIGS to be checked: " + program.Printable(output.Listed(topics)) + ".\n"
 	}
 	switch err := rd.hidden.Unlisted; {
 	case errors.Is(err, errNotSearched):
@@ -139,7 +149,7 @@ type group struct {
 }
 
 // groups returns the partitions with a cause, those that are overdue without one, and those in the other states
-// except on time.
+// except on time and unverified.
 func (rd *round) groups() (groups []group) {
 	rows := slices.SortedStableFunc(slices.Values(rd.rows), func(a, b *partitionRow) int {
 		return cmp.Compare(b.verdict.Due, a.verdict.Due)

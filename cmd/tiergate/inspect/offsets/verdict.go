@@ -28,6 +28,8 @@ type round struct {
 	disks disks
 	// hidden are the selected topics that the table lacks because of ACLs.
 	hidden survey.Hidden
+	// withoutRead is true if the user has chosen to do without READ.
+	withoutRead bool
 }
 
 // judge gives successive tables of one cluster their verdicts.
@@ -48,7 +50,8 @@ type judge struct {
 func (c *Options) newJudge(client *bootstrap.Client) *judge {
 	return &judge{client: client, patterns: c.Topic, opts: monitor.Options{
 		Client: client, OverdueAfter: cmp.Or(c.OverdueAfter, overdue.After), FetchBudget: int64(c.FetchBudget),
-		NoAges: !c.Watch && !c.JSON, // Only --watch and JSON show the ages.
+		NoAges:      !c.Watch && !c.JSON, // Only --watch and JSON show the ages.
+		WithoutRead: c.WithoutRead,
 	}}
 }
 
@@ -61,7 +64,7 @@ func (j *judge) addVerdicts(ctx context.Context, t *offsetTable, wait time.Durat
 	}
 	limited, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	rd := &round{offsetTable: t}
+	rd := &round{offsetTable: t, withoutRead: j.opts.WithoutRead}
 	var others sync.WaitGroup
 	others.Go(func() { j.findHidden(limited, t) })
 
@@ -157,7 +160,7 @@ func (r *partitionRow) awaitsVerdict() bool {
 // counts only if it is on its way to being overdue.
 func (r *partitionRow) awaitsCause() bool {
 	v := r.verdict
-	soon := []overdue.Gap{overdue.NotProbed, overdue.NoBytes, overdue.NoTime, overdue.NoAge, overdue.BehindTransaction}
+	soon := []overdue.Gap{overdue.NotProbed, overdue.NoBytes, overdue.NoTime, overdue.NoAge, overdue.BehindTransaction, overdue.NotWatched}
 	return v.Sought || r.awaitsVerdict() && v.Cause == "" && slices.Contains(soon, v.Gap) && !r.seemsHealthy
 }
 

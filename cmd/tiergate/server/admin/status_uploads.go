@@ -75,6 +75,7 @@ var stateWords = []stateWord{
 	{overdue.Unknown, "Unknown", status.Warn},
 	{overdue.CatchingUp, "Catching up", status.Plain},
 	{overdue.Delayed, "Delayed", status.Plain},
+	{overdue.Unverified, "Unverified", status.Plain},
 	{overdue.OnTime, "On time", status.Plain},
 	{overdue.CopyDisabled, "Copy disabled", status.Plain},
 }

@@ -66,6 +66,9 @@ func unverified(of *overdue.Tally) (lines []string) {
 	if n := of.Count(overdue.Delayed); n > 0 {
 		lines = append(lines, fmt.Sprintf("the uploads of %s are delayed by remote.copy.lag.ms or remote.copy.lag.bytes", partitionsText(n)))
 	}
+	if n := of.Count(overdue.Unverified); n > 0 {
+		lines = append(lines, fmt.Sprintf("the uploads of %s are unverified: %s", partitionsText(n), overdue.Unnoticed))
+	}
 	return lines
 }
 

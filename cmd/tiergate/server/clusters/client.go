@@ -157,7 +157,8 @@ func newMonitor(of config.NamedCluster, to *upstream.Cluster, log *slog.Logger, 
 		Topics: texts(of.Monitor.Topics), ExcludeTopics: texts(of.Monitor.ExcludeTopics), Uploads: UploadsOf(of.EarliestPendingUpload, to),
 		Client: client, Interval: time.Duration(of.Monitor.Interval), MaxPartitions: of.Monitor.MaxPartitions,
 		OverdueAfter: time.Duration(of.Monitor.OverdueAfter), FetchBudget: int64(of.Monitor.FetchBudget),
-		ByTopic: of.Monitor.Series == config.SeriesTopic, RemoteStorage: to, Logger: log, Registerer: metrics,
+		WithoutRead: of.Monitor.WithoutRead,
+		ByTopic:     of.Monitor.Series == config.SeriesTopic, RemoteStorage: to, Logger: log, Registerer: metrics,
 	})
 }
 
