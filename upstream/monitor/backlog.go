@@ -286,9 +286,14 @@ func (l *backlog) markClosed(at instant) {
 	l.moveMark()
 }
 
-// markActive records that the segment of the mark was active in this round.
+// markActive records that a probe has found the segment of the mark active. While the partition is on time, no second probe
+// has confirmed that, so it only confirms that the mark was in the active segment when it was set.
 func (l *backlog) markActive() {
-	l.noteOpen(sample{l.Wait.Mark, l.Seen})
+	at := l.Seen
+	if l.onTime() {
+		at = l.Wait.Marked
+	}
+	l.noteOpen(sample{l.Wait.Mark, at})
 	l.moveMark()
 }
 

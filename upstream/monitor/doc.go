@@ -60,7 +60,8 @@
 //
 //   - A probe is a Fetch that the leader responds to at once if an offset is in a closed segment, and otherwise only after
 //     a wait. It is timed to the first byte of the response, so that neither a download nor a throttle passes for the wait.
-//     A stall can, so a partition without other evidence needs two probes.
+//     A stall can, so a partition without other evidence needs two probes. So does one whose pending records seem
+//     to be too large or too old for one segment.
 //   - A started copy in __remote_log_metadata shows that a segment was closed and due. It overrules a probe.
 //
 // While segments wait, the monitor also probes a record that was the newest in an earlier round, called the mark. If its
@@ -92,6 +93,9 @@
 // longer, or three if the partition has waited for its turn. If a segment was closed before the start, and no copy has been started, its partition is unknown until the segment
 // is uploaded or overdue, which takes up to 3 minutes. A partition whose segments close every minute or two can be unknown
 // for a round. A reload or an upgrade keeps all times, and leaves a gap in the series only if its first round takes over 15 s.
+//
+// If a stall passes for the wait of a probe, and neither size nor age suggests the closed segment, its partition stays on time
+// for as much too long as two probes are apart.
 //
 // Without __remote_log_metadata, a partition can stay unknown if its first pending batch is larger than the broker's
 // fetch.max.bytes, or is the only batch of its segment. Such a batch can delay the leader's other verdicts by a few minutes.

@@ -182,6 +182,13 @@ func (p *Partition) exceedsSegment(c topicConfig) bool {
 	return c.segmentBytes > 0 && bytes > c.segmentBytes
 }
 
+// exceedsSegmentTime estimates whether a record has been appended after segment.ms of the first pending one, which rolls a segment.
+func (p *Partition) exceedsSegmentTime(c topicConfig) bool {
+	s := &p.stall
+	began := min(s.Since, cmp.Or(s.FirstBatch.Highest, s.Since))
+	return s.GrewAfter != 0 && s.Grew.exceeds(began, c.segmentMs)
+}
+
 // firstQuestion asks for the first pending record. The probe runs between the time of the round and that of its answer, so
 // each bound takes the time that is certain.
 func firstQuestion(p *Partition, clock func() time.Time) question {

@@ -108,7 +108,8 @@ func (b *broker) ask(ctx context.Context, questions []question, to horizon) {
 }
 
 // confirm probes the first n questions. A stall of the broker or of this process can last just as long as the wait. That is
-// rare, and the next round corrects it. But if a partition's verdict would rest on this probe alone, a second one must agree.
+// rare, and the next round finds the closed segment. But a second probe must agree if a partition's verdict would rest on this one
+// alone. It must also agree if the segment seems to be closed, because the time of this probe keeps the partition on time later.
 func (q *inquiry) confirm(ctx context.Context, n int) timing {
 	// Twice the round trip and a download keep a slow link from passing for the wait.
 	wait := q.wait + 2*q.latency + scale(q.transfer, jitter)
@@ -119,9 +120,12 @@ func (q *inquiry) confirm(ctx context.Context, n int) timing {
 		}
 		q.ended = nil
 	}
-	if result == punctual && slices.ContainsFunc(q.open[:n], func(one question) bool { return !one.backlog.onTime() }) {
+	tooLarge := func(one question) bool { return one.exceedsSegment(q.configs[one.Topic]) && !one.backlog.proved() }
+	tooOld := func(one question) bool { return one.exceedsSegmentTime(q.configs[one.Topic]) && !one.backlog.proved() }
+	needsSecond := func(one question) bool { return !one.backlog.onTime() || tooLarge(one) || tooOld(one) }
+	if result == punctual && slices.ContainsFunc(q.open[:n], needsSecond) {
 		q.promised = true
-		if slices.ContainsFunc(q.open[:n], func(one question) bool { return one.exceedsSegment(q.configs[one.Topic]) && !one.backlog.proved() }) {
+		if slices.ContainsFunc(q.open[:n], tooLarge) {
 			result = q.probe(ctx, 0, n, 2*wait) // The sizes contradict the first probe.
 		} else if result = q.probe(ctx, 0, n, scale(q.wait, secondWait)+q.brief()); result == late {
 			result = punctual // It was not early.

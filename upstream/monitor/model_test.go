@@ -87,6 +87,8 @@ type leader struct {
 	latency, transfer time.Duration
 	throttles         func() bool
 	lies              bool
+	// With stalls, early responses take the whole wait, up to and including that of one confirmation.
+	stalls bool
 	// fetchMax is fetch.max.bytes, and overdueAfter is the monitor's limit.
 	fetchMax     int64
 	overdueAfter instant
@@ -294,7 +296,9 @@ func (l *leader) fetch(_ context.Context, questions []question, to horizon, limi
 		return fetched{waited: wait}, errThrottled
 	}
 	got = fetched{waited: l.broker.latency, transfer: l.transfer, records: l.bytesAt(q.offset, min(int64(limit), l.fetchMax), to)}
-	if l.lies || l.endOfSegment(q.offset) > l.end(to) && int64(len(got.records)) < l.fetchMax {
+	waits := l.lies || l.endOfSegment(q.offset) > l.end(to) && int64(len(got.records)) < l.fetchMax
+	if waits || l.stalls {
+		l.stalls = l.stalls && wait < confirmWait/2
 		got.waited += wait
 	}
 	return got, nil
