@@ -200,10 +200,10 @@ type Monitor struct {
 	//
 	// Raise it if verdicts or ages are missing because batches are large.
 	FetchBudget Size `yaml:"fetch_budget"`
-	// WithoutRead lets the monitor do without READ on its topics. Most partitions are then `unverified`, and a closed segment
-	// can wait unnoticed.
+	// WithoutRead lets the monitor do without READ on its topics.
 	//
-	// No command with this file fetches their records, and pending records have no age.
+	// No command with this file then fetches their records. Most partitions are `unverified`, a closed segment can wait
+	// unnoticed, and pending records have no age.
 	WithoutRead bool `yaml:"without_read"`
 	// MaxPartitions limits the monitored partitions, except with `series: topic`. Each partition has up to 12 series.
 	// tiergate monitors partitions in the order of their topics' names, and only counts the rest.

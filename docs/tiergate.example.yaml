@@ -456,10 +456,10 @@ tiering:
   # Raise it if verdicts or ages are missing because batches are large.
   #fetch_budget: 8MiB
 
-  # Lets the monitor do without READ on its topics. Most partitions are then unverified, and a closed segment
-  # can wait unnoticed.
+  # Lets the monitor do without READ on its topics.
   #
-  # No command with this file fetches their records, and pending records have no age.
+  # No command with this file then fetches their records. Most partitions are unverified, a closed segment can
+  # wait unnoticed, and pending records have no age.
   #without_read: false
 
   # Limits the monitored partitions, except with series: topic. Each partition has up to 12 series. tiergate
