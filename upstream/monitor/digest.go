@@ -72,6 +72,9 @@ func (r *Round) topicSums() (sums []*topicSum) {
 		if sum.topic == r.cutTopic {
 			sum.merge(measures{})
 		}
+		if _, recovered := r.troubles.recovered[sum.topic]; recovered {
+			sum.overdue.known = true
+		}
 	}
 	return sums
 }

@@ -23,6 +23,7 @@
 //	  DescribeLogDirs              for all of its partitions; other brokers get it too, for their space
 //	  ListOffsets                  the log end, where records may hide above the high watermark
 //	  Fetch                        which pending segments are closed (evidence.go, inquiry.go, probe.go, pilot.go)
+//	  ListOffsets                  the log end and the last stable offset, of topics without READ (unread.go)
 //	  ListOffsets, Fetch           what holds back a closed segment that may be late (delay.go, blocker.go)
 //	__remote_log_metadata  what is new in it, and more while a partition may be late (attempts.go)
 //	from each leader:
@@ -59,7 +60,8 @@
 //
 //   - A probe is a Fetch that the leader responds to at once if an offset is in a closed segment, and otherwise only after
 //     a wait. It is timed to the first byte of the response, so that neither a download nor a throttle passes for the wait.
-//     A stall can, so a partition without other evidence needs two probes.
+//     A stall can, so a partition without other evidence needs two probes. So does one whose pending records seem
+//     to be too large or too old for one segment.
 //   - A started copy in __remote_log_metadata shows that a segment was closed and due. It overrules a probe.
 //
 // While segments wait, the monitor also probes a record that was the newest in an earlier round, called the mark. If its
@@ -75,8 +77,15 @@
 // counts only after a later probe with the pilot has taken its whole wait. Without a pilot, a group with a closed segment is
 // left to later rounds for as long as it is on time, because a healthy leader uploads that segment meanwhile.
 //
-// A topic without READ cannot be probed. Its partitions are unknown until more has been appended without an upload than
-// segment.bytes or segment.ms allow, and overdue 2 minutes later. Each upload begins that time again.
+// # Without READ
+//
+// A topic without READ cannot be probed (unread.go). A segment is then known to be closed once its copy has begun, or once more
+// has been appended behind one of its records than segment.bytes or segment.ms allow. It is overdue 2 minutes later. A high
+// watermark or a last stable offset counts as the cause if it stands still while nothing is copied.
+//
+// Other partitions with pending records are unknown. With Options.WithoutRead they are unverified, unless a copy has failed, the
+// last stable offset has stood still for 2 minutes, or too few replicas are in sync. At first they stay unknown until the last
+// stable offset has moved, and for up to 2 minutes if more than a segment seems to be pending.
 //
 // # What the evidence cannot show
 //
@@ -84,6 +93,9 @@
 // longer, or three if the partition has waited for its turn. If a segment was closed before the start, and no copy has been started, its partition is unknown until the segment
 // is uploaded or overdue, which takes up to 3 minutes. A partition whose segments close every minute or two can be unknown
 // for a round. A reload or an upgrade keeps all times, and leaves a gap in the series only if its first round takes over 15 s.
+//
+// If a stall passes for the wait of a probe, and neither size nor age suggests the closed segment, its partition stays on time
+// for as much too long as two probes are apart.
 //
 // Without __remote_log_metadata, a partition can stay unknown if its first pending batch is larger than the broker's
 // fetch.max.bytes, or is the only batch of its segment. Such a batch can delay the leader's other verdicts by a few minutes.

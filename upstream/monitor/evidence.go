@@ -38,22 +38,10 @@ func (b *broker) gather(ctx context.Context, partitions []*Partition, clock func
 	b.ask(ctx, b.followUps(questions, clock), logEnd)
 	for _, p := range partitions {
 		p.unprobed = b.lack()
-		p.readDenied = b.isDenied(p.Topic)
-		p.proveByAppends(b.configs[p.Topic])
 	}
+	b.watchUnread(ctx, partitions)
 	b.findDelays(ctx, where(partitions, func(p *Partition) bool { return p.backlog.proved() }))
 	b.findBlockers(ctx, where(partitions, func(p *Partition) bool { return isLate(p) && !late[p] }))
-}
-
-// proveByAppends stands in for the probes that are denied. An append applies the config, so it shows what that suggests.
-func (p *Partition) proveByAppends(c topicConfig) {
-	switch l := &p.backlog; {
-	case !p.readDenied || c.copyDisabled || !c.known() || l.First == l.LogEnd:
-	case p.stall.GrewAfter >= c.since && p.stall.fillsSegment(c):
-		l.prove(l.Seen)
-	case !l.proved():
-		l.Wait = nil
-	}
 }
 
 func where(partitions []*Partition, keep func(*Partition) bool) (kept []*Partition) {
@@ -192,6 +180,13 @@ func (b *broker) followUps(asked []question, clock func() time.Time) (questions 
 func (p *Partition) exceedsSegment(c topicConfig) bool {
 	bytes, _ := p.PendingBytes()
 	return c.segmentBytes > 0 && bytes > c.segmentBytes
+}
+
+// exceedsSegmentTime estimates whether a record has been appended after segment.ms of the first pending one, which rolls a segment.
+func (p *Partition) exceedsSegmentTime(c topicConfig) bool {
+	s := &p.stall
+	began := min(s.Since, cmp.Or(s.FirstBatch.Highest, s.Since))
+	return s.GrewAfter != 0 && s.Grew.exceeds(began, c.segmentMs)
 }
 
 // firstQuestion asks for the first pending record. The probe runs between the time of the round and that of its answer, so

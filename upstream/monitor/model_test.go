@@ -80,11 +80,15 @@ type leader struct {
 
 	// noRead and noMetadata say that the monitor lacks READ on the topic, and on __remote_log_metadata.
 	noRead, noMetadata bool
+	// withoutRead is monitor.without_read.
+	withoutRead bool
 	// The monitor's link has a latency, and takes transfer for each response. throttles, unless it is nil, says whether the
 	// next Fetch is throttled. With lies, every probe looks punctual.
 	latency, transfer time.Duration
 	throttles         func() bool
 	lies              bool
+	// With stalls, early responses take the whole wait, up to and including that of one confirmation.
+	stalls bool
 	// fetchMax is fetch.max.bytes, and overdueAfter is the monitor's limit.
 	fetchMax     int64
 	overdueAfter instant
@@ -292,7 +296,9 @@ func (l *leader) fetch(_ context.Context, questions []question, to horizon, limi
 		return fetched{waited: wait}, errThrottled
 	}
 	got = fetched{waited: l.broker.latency, transfer: l.transfer, records: l.bytesAt(q.offset, min(int64(limit), l.fetchMax), to)}
-	if l.lies || l.endOfSegment(q.offset) > l.end(to) && int64(len(got.records)) < l.fetchMax {
+	waits := l.lies || l.endOfSegment(q.offset) > l.end(to) && int64(len(got.records)) < l.fetchMax
+	if waits || l.stalls {
+		l.stalls = l.stalls && wait < confirmWait/2
 		got.waited += wait
 	}
 	return got, nil
@@ -384,7 +390,7 @@ func (l *leader) gather() *Partition {
 		p.stall.observeSize(p.Leader, p.size)
 		clock := func() time.Time { return time.UnixMilli(int64(l.now)) }
 		l.broker.configs = map[string]topicConfig{"t": l.seen}
-		l.broker.latency = l.latency
+		l.broker.latency, l.broker.withoutRead = l.latency, l.withoutRead
 		l.broker.gather(context.Background(), []*Partition{p}, clock)
 	}
 	return p

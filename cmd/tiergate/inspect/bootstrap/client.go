@@ -40,6 +40,8 @@ type Client struct {
 	login    login.Login
 	// Note says which keys of a properties file are ignored, or is empty.
 	Note string
+	// WithoutRead is monitor.without_read of the file. A command then fetches no topic but __remote_log_metadata.
+	WithoutRead bool
 
 	// onlyAsJava records that a broker's certificate has the host name in a form that Java accepts and a configuration
 	// does not.

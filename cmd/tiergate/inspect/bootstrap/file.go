@@ -51,6 +51,7 @@ func (f ConfigFile) Open(ctx context.Context, servers []string, flags login.Flag
 			return upstream.Options{}, err
 		}
 		c.connectTo = of.Upstream.ConnectTo
+		c.WithoutRead = of.Monitor != nil && of.Monitor.WithoutRead
 		return clusters.CommandOptions(of)
 	})
 }

@@ -159,7 +159,7 @@ func newMonitor(of config.NamedCluster, to *upstream.Cluster, log *slog.Logger, 
 		Client: client, Interval: time.Duration(of.Monitor.Interval), MaxPartitions: of.Monitor.MaxPartitions,
 		OverdueAfter: time.Duration(of.Monitor.OverdueAfter), FetchBudget: int64(of.Monitor.FetchBudget),
 		ByTopic: of.Monitor.Series == config.SeriesTopic, MaxExportedTopics: of.Monitor.MaxExportedTopics,
-		RemoteStorage: to.Storage, Logger: log, Registerer: metrics,
+		WithoutRead: of.Monitor.WithoutRead, RemoteStorage: to.Storage, Logger: log, Registerer: metrics,
 	})
 }
 
