@@ -10,17 +10,42 @@ import (
 
 // Covers reports whether finished segments that are not deleted have every offset from from up to end, each with the
 // leader epoch that it has in a log. epochs are the first offsets of that log's leader epochs, in order.
+func (x *Segments) Covers(topic UUID, partition int32, epochs []EpochOffset, from, end int64) bool {
+	return x.CoveredTo(topic, partition, epochs, from, end) >= end
+}
+
+// CoveredTo returns the first offset that fails the test of Covers, or at least end if none does.
 //
 // Two logs with the same leader epoch at an offset have the same records up to that offset. So a segment that does not
 // continue the range at its turn cannot continue it later, and one pass is enough.
-func (x *Segments) Covers(topic UUID, partition int32, epochs []EpochOffset, from, end int64) bool {
+func (x *Segments) CoveredTo(topic UUID, partition int32, epochs []EpochOffset, from, end int64) int64 {
 	log := Upload{Epochs: epochs, End: end}
 	for _, upload := range x.live(topic, partition) {
 		if upload.Epochs[0].Offset <= from {
 			from = max(from, upload.sharedWith(log))
 		}
 	}
-	return from >= end
+	return from
+}
+
+// CopiedTo returns the offset at which the leader of a log continues its uploads. Kafka never uploads what lies below, even
+// if the segments are deleted. The arguments are those of Covers. Source: RemoteLogManager.findHighestRemoteOffset.
+func (x *Segments) CopiedTo(topic UUID, partition int32, epochs []EpochOffset, from, end int64) int64 {
+	log := Upload{Epochs: epochs, End: end}
+	for _, upload := range x.Uploads(topic, partition) {
+		from = max(from, upload.sharedWith(log))
+	}
+	return from
+}
+
+// BytesFrom returns the size of the finished segments that are not deleted, and that have records at or above an offset.
+func (x *Segments) BytesFrom(topic UUID, partition int32, from int64) (bytes int64) {
+	for _, s := range x.partitions[partitionID{topic, partition}] {
+		if s.finished && s.end >= from {
+			bytes += int64(s.size)
+		}
+	}
+	return bytes
 }
 
 // DeliverLostRecords reports whether a remote read of an offset from from up to end can return records of another history.

@@ -47,6 +47,7 @@ type remoteSegment struct {
 	// copy.
 	epochs                   []EpochOffset
 	start, end, maxTimestamp int64
+	size                     int32
 	finished                 bool
 }
 
@@ -129,7 +130,7 @@ func (x *Segments) Apply(value []byte) error {
 			return ErrFull
 		}
 		epochs, err := r.epochs()
-		segments[r.Segment] = &remoteSegment{epochs: epochs, start: r.Start, end: r.End, maxTimestamp: r.MaxTimestamp}
+		segments[r.Segment] = &remoteSegment{epochs: epochs, start: r.Start, end: r.End, maxTimestamp: r.MaxTimestamp, size: r.Size}
 		return err
 	case r.Key == KeySegment || known == nil: // The record was sent twice, or its segment is deleted or ignored.
 	case r.State == CopyFinished:
