@@ -35,6 +35,14 @@ In a terminal, the verdict follows the table: which partitions are overdue, why,
 		`While partitions are catching up, it waits until they are on time, or until --timeout. ` +
 		`The command changes nothing in the cluster.
 
+--until-uploaded answers another question: is everything up to now in remote storage? ` +
+		`It notes each partition's topic id, log end and leader epoch, and waits until __remote_log_metadata shows finished segments ` +
+		`from the log start up to that end. Later writes do not prolong the wait. Without --topic, it takes all tiered topics. ` +
+		`It needs DESCRIBE and DESCRIBE_CONFIGS on the topics, and READ only on __remote_log_metadata. It reads that topic itself, so it needs no proxy. ` +
+		`Kafka never uploads the active segment of a partition. If only active segments remain, the command prints the steps that close them, after about 35 s. ` +
+		`The proof is Kafka's own record, and "tiergate replicas --read" tests the storage. ` +
+		`Exit code 0 does not permit a wipe by itself: Kafka still needs __remote_log_metadata and an intact replica, and deleting a topic deletes its uploads.
+
 A narrow terminal shows fewer columns. --watch shows as many partitions as fit: overdue ones first, and then the largest backlog. ` +
 		`Output to a pipe is always complete.
 
@@ -46,21 +54,32 @@ With --json, each line is an object with the keys topic, partition, leader, log_
 		`--watch and --check add state, cause, finding, next_step, next (the steps and their commands), oldest_pending, bytes_pending (an estimate), ` +
 		`local_bytes, overdue and overdue_seconds, where they are known.
 
+With --until-uploaded, the keys are topic, partition, topic_id, leader_epoch, target (the offset after the last record that counts), ` +
+		`target_is (log_end, high_watermark or time), log_start, uploaded_to, records_pending, bytes_pending, result, cause, finding and next. ` +
+		`The result is uploaded, pending, impossible or unknown. ` +
+		`The causes of impossible are no_remote_storage, copy_disabled, gap, diverged_segment, topic_deleted, topic_recreated, truncated and deleted. ` +
+		`Those of unknown are denied, other_manager, metadata_unusable and no_epochs. ` +
+		`Those of pending are active_segment, copying, copies_fail, open_transaction, not_replicated, delayed, not_started and unavailable.
+
 Examples:
 
     tiergate offsets -b 127.0.0.1:9092 --topic 'orders-*'
     tiergate offsets -b 127.0.0.1:9092 --check
     tiergate offsets tiergate.yaml --check
+    tiergate offsets -b 127.0.0.1:9092 --topic 'orders-*' --until-uploaded
     tiergate offsets --bootstrap-servers 127.0.0.1:9192 --topic orders --json | jq .records_pending
     tiergate offsets --bootstrap-servers kafka.example.com:9094 --command-config client.properties --watch
 
 Exit codes:
 
     0   every offset was returned; with --check, no partition is overdue or catching up
+        with --until-uploaded: all records below the targets are in remote storage
     1   the configuration is invalid, no broker can be reached, or a topic does not exist
     2   some offsets are missing because of errors, or because a broker is too old
     4   with --check: a partition is overdue
+        with --until-uploaded: a partition cannot finish
     5   with --check: a partition is catching up or has no verdict, or none is tiered
+        with --until-uploaded: the time is up, the command was stopped, or it cannot tell
     64  invalid command line`
 }
 
@@ -68,6 +87,12 @@ Exit codes:
 func (c *OffsetsCmd) Validate() error {
 	if c.Check && c.Watch {
 		return errors.New("--check ends with a verdict, and --watch never ends: use one of them")
+	}
+	if c.UntilUploaded && (c.Check || c.Watch) {
+		return errors.New("--until-uploaded waits for all records, while --check and --watch look for late uploads: use one of them")
+	}
+	if !c.Before.IsZero() && !c.UntilUploaded {
+		return errors.New("--before needs --until-uploaded")
 	}
 	if c.OverdueAfter != 0 && c.OverdueAfter < overdue.LeastAfter {
 		return fmt.Errorf("invalid --overdue-after %v: want at least %v, because brokers look for closed segments only that often", c.OverdueAfter, overdue.LeastAfter)

@@ -38,9 +38,11 @@ type Options struct {
 	Topic            []string      `placeholder:"TOPIC" short:"t" help:"Topics to list, by name or with * and ?; may be repeated. Default: all except internal topics."`
 	JSON             bool          `name:"json" help:"Print one JSON object per line, one line per partition."`
 	Check            bool          `help:"Print only whether uploads are late, and say so with the exit code. This waits for the verdicts and their causes."`
-	Timeout          time.Duration `placeholder:"TIME" help:"Timeout of the whole command (30s); with --watch, of each table. With --check, the default is a minute more than --overdue-after."`
+	UntilUploaded    bool          `help:"Wait until all records that exist now are provably in remote storage, and say so with the exit code."`
+	Before           moment        `placeholder:"TIME" help:"With --until-uploaded, wait only for the records in front of the first one at this time, such as 2027-01-08T06:00:00Z, or 2h for two hours ago."`
+	Timeout          time.Duration `placeholder:"TIME" help:"Timeout of the whole command (30s); with --watch, of each table. With --check, the default is a minute more than --overdue-after, and with --until-uploaded it is 1h."`
 	Watch            bool          `help:"Keep printing the offsets until Ctrl-C. This adds overdue uploads, sizes in bytes, and the age of the first record that is not uploaded yet."`
-	Every            time.Duration `placeholder:"TIME" help:"Time between two tables with --watch, and between two rounds with --check (5s). With --watch, the default grows to 30s for leaders with 1,000 partitions, to spare them."`
+	Every            time.Duration `placeholder:"TIME" help:"Time between two tables with --watch, and between two rounds with --check or --until-uploaded (5s). With --watch, the default grows to 30s for leaders with 1,000 partitions, to spare them."`
 	OverdueAfter     time.Duration `placeholder:"TIME" help:"How long a closed segment may be due for upload before its partition is overdue (2m). Raise it if healthy copies take longer."`
 	FetchBudget      budget        `placeholder:"SIZE" help:"Records that may be fetched from each leader in 30 s (8MiB). Raise it if verdicts or ages are missing because batches are large."`
 
@@ -70,6 +72,8 @@ func (c *Options) timeout() time.Duration {
 	switch {
 	case c.Timeout != 0:
 		return c.Timeout
+	case c.UntilUploaded:
+		return untilTimeout
 	case c.Check:
 		return cmp.Or(c.OverdueAfter, overdue.After) + checkMargin
 	}
@@ -78,7 +82,7 @@ func (c *Options) timeout() time.Duration {
 
 // roundTime is how long a silent broker may hold up a table. A check must have time for several tables.
 func (c *Options) roundTime() time.Duration {
-	if c.Check {
+	if c.Check || c.UntilUploaded {
 		return min(c.timeout(), defaultTimeout)
 	}
 	return c.timeout()
@@ -97,6 +101,8 @@ func (c *Options) List(ctx context.Context, software string, out, stderr io.Writ
 	defer client.Close()
 	c.tools = tools{Kafka: client.Tools(), login: client.ToolsLogin()}
 	switch {
+	case c.UntilUploaded:
+		return c.untilUploaded(ctx, client, out, stderr)
 	case c.Check:
 		return c.check(ctx, client, out, stderr)
 	case c.Watch:
