@@ -139,7 +139,7 @@ type run struct {
 	err        error
 }
 
-func (b *bed) start(opts offsets.Options) *run {
+func (b *bed) start(opts *offsets.Options) *run {
 	opts.UntilUploaded, opts.BootstrapServers = true, b.Addresses()[:1]
 	opts.Every = 10 * time.Millisecond
 	ctx, stop := context.WithTimeout(b.t.Context(), time.Minute)
@@ -155,7 +155,7 @@ func (b *bed) start(opts offsets.Options) *run {
 	return r
 }
 
-func only(topics ...string) offsets.Options { return offsets.Options{Topic: topics} }
+func only(topics ...string) *offsets.Options { return &offsets.Options{Topic: topics} }
 
 // await waits for a note, which must come before the command ends.
 func (r *run) await(pattern string) *run {

@@ -43,7 +43,7 @@ func startNotes(ctx context.Context, to io.Writer) *notes {
 	ticker.Go(func() {
 		for range program.Ticks(ctx, time.Second) {
 			if n.isDue() {
-				n.print(n.waiting())
+				n.write(n.waiting())
 			}
 		}
 	})
@@ -61,7 +61,7 @@ func (n *notes) isDue() bool {
 	return silent >= silence || n.backlog == "" && silent >= firstSilence
 }
 
-func (n *notes) print(text string) {
+func (n *notes) write(text string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.printed = time.Now()

@@ -27,8 +27,8 @@ const limitsOfProof = "The proof is Kafka's own record in " + codec.RemoteLogMet
 	"This result does not permit a wipe by itself. Kafka still needs " + codec.RemoteLogMetadata + " and an intact replica of each partition, " +
 	"and deleting a topic deletes its uploads.\n"
 
-// print writes the result. ended is the error of the wait's context.
-func (w *wait) print(out, stderr io.Writer, ended error) error {
+// report writes the result. ended is the error of the wait's context.
+func (w *wait) report(out, stderr io.Writer, ended error) error {
 	words := out
 	if w.JSON {
 		words = stderr
@@ -187,7 +187,7 @@ func (w *wait) noteProgress() {
 	if hasNewSteps {
 		text += size.Wrap("This command goes on waiting, so take these steps in another terminal.\n") + shell.Printer{Size: size}.Text(steps)
 	}
-	w.notes.print(text)
+	w.notes.write(text)
 }
 
 // row is a line of the JSON output.

@@ -85,7 +85,7 @@ func Run(ctx context.Context, client *bootstrap.Client, opts Options, out, stder
 		return client.Explain(err)
 	}
 
-	if err := w.print(out, stderr, limited.Err()); err != nil {
+	if err := w.report(out, stderr, limited.Err()); err != nil {
 		return err
 	}
 	if code := w.exitCode(); code != program.ExitOK {
@@ -142,7 +142,7 @@ func (w *wait) choose(ctx context.Context) error {
 // noteTargets reads the leaders for the first time, and then the metadata topic. That can take minutes, so it proves nothing yet.
 func (w *wait) noteTargets(ctx context.Context) {
 	w.readLeaders(ctx)
-	w.notes.print("note: " + w.targetsText())
+	w.notes.write("note: " + w.targetsText())
 
 	w.metadata = remotemetadata.Follower{Wanted: map[remotemetadata.ID]int64{}, MaxSegments: maxSegments, OnProgress: w.notes.metadataRead.Store}
 	for _, p := range w.partitions {

@@ -48,7 +48,7 @@ func TestWaitsForTheTargetAlone(t *testing.T) {
 func TestJSON(t *testing.T) {
 	t.Parallel()
 	b := newBed(t, sim.Kafka41, topicOf("orders", logOf(100, 100)), topicOf("sessions", tierlog.New(0)))
-	r := b.start(offsets.Options{Topic: []string{"*"}, JSON: true})
+	r := b.start(&offsets.Options{Topic: []string{"*"}, JSON: true})
 	r.want(4, `^{"topic":"orders","partition":0,"topic_id":"[\w-]{22}","leader_epoch":1,"target":100,"target_is":"log_end",`+
 		`"log_start":0,"uploaded_to":100,"records_pending":0,"result":"uploaded"}\n`+
 		`{"topic":"sessions",.*"records_pending":null,"result":"impossible","cause":"no_remote_storage","finding":"the topic has no remote storage"}\n$`)
@@ -60,7 +60,8 @@ func TestJSON(t *testing.T) {
 func TestTargets(t *testing.T) {
 	t.Parallel()
 	b := newBed(t, sim.Kafka41, topicOf("orders", logOf(100, 200)))
-	before := func(millis int64) (opts offsets.Options) {
+	before := func(millis int64) *offsets.Options {
+		opts := only()
 		opts.Before.Time = time.UnixMilli(millis).UTC() // In the simulation, a record's timestamp is its offset.
 		return opts
 	}
@@ -84,7 +85,7 @@ func TestTargets(t *testing.T) {
 func TestTimeIsUp(t *testing.T) {
 	t.Parallel()
 	b := newBed(t, sim.Kafka41, topicOf("orders", logOf(100, 200)))
-	b.start(offsets.Options{Timeout: 4 * time.Second}).want(5, `^The time is up after 4s \(--timeout\)\. Proven to be uploaded: 0 of 1 partition\. Pending: `)
+	b.start(&offsets.Options{Timeout: 4 * time.Second}).want(5, `^The time is up after 4s \(--timeout\)\. Proven to be uploaded: 0 of 1 partition\. Pending: `)
 }
 
 // otherHistory is an unclean election of a replica that had the offsets below keep, and has grown to end.
@@ -289,10 +290,13 @@ func TestRandomEpochs(t *testing.T) {
 	}
 	b := newBed(t, sim.Kafka41, topicOf("orders", logs...))
 	r := b.start(only()).await(fmt.Sprintf(`for %d records`, pending))
+	// Unlike a broker, the simulation raises -5 before it records the upload.
+	unseen := b.deny(kmsg.ListOffsets, "orders", kerr.NotLeaderForPartition)
 	for i := range logs {
 		stand.Must(t, b.Update("orders", int32(i), func(l *tierlog.Log) { l.Upload(l.LogEnd() - 1) }))
 	}
 	stand.Must(t, b.RecordUploads())
+	unseen.Remove()
 	r.want(0, allUploaded)
 }
 
@@ -346,7 +350,8 @@ func TestCommandsForAQuietTopic(t *testing.T) {
 	}{
 		"inherited settings": {nil, cost, read + alter + "--add-config local.retention.ms=1\n" + alter + "--delete-config local.retention.ms"},
 		"a delay": {
-			map[string]string{"local.retention.ms": "7200000", "remote.copy.lag.ms": "60000", "remote.copy.lag.bytes": "-1"}, cost,
+			map[string]string{"local.retention.ms": "7200000", "remote.copy.lag.ms": "60000", "remote.copy.lag.bytes": "-1"},
+			cost,
 			read + alter + "--add-config local.retention.ms=1,remote.copy.lag.ms=0\n" + alter + "--add-config local.retention.ms=7200000,remote.copy.lag.ms=60000",
 		},
 		"lowered already": {map[string]string{"local.retention.ms": "1"}, `orders has local.retention.ms=1, so Kafka closes`, ""},
@@ -417,7 +422,7 @@ func TestCommandsAreWithheld(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := newBed(t, sim.Kafka41, topicOf("orders", logOf(100, 200), logOf(160, 160)))
 			c.setUp(b)
-			var opts offsets.Options
+			opts := only()
 			opts.Before.Time = time.UnixMilli(160)
 			r := b.start(opts)
 			r.wantPending(`tiergate prints no commands that close the active segments of orders, because ` + c.want)
