@@ -74,7 +74,8 @@ func IsLasting(err error) bool { return isLasting(err) }
 // Read continues up to the present end of the metadata topic. It does not retry, and leaves the timeouts to the requestors.
 func (f *Follower) Read(ctx context.Context, cluster kmsg.Requestor, broker func(node int32) kmsg.Requestor) {
 	topic, err := Describe(ctx, cluster)
-	if f.err = err; err != nil {
+	f.err = err
+	if err != nil {
 		return
 	}
 	broken := topic.ID != f.topic.ID || len(topic.Sources) != len(f.topic.Sources)
