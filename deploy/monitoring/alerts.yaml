@@ -284,7 +284,7 @@ groups:
             {{- if eq $c.Labels.cause "copies_fail" -}}
             Search the leader's log for "Error occurred while copying log segments", and repair the access to remote storage.
             {{- else if eq $c.Labels.cause "copy_hangs" -}}
-            Move the partition's leader to another replica. If it has no other replica, restart the leader.
+            Move the partition's leader to an intact replica, with the command that tiergate offsets --check prints. If it has no other replica, restart the leader.
             {{- else if eq $c.Labels.cause "open_transaction" -}}
             Restart the producer, or wait for the transaction to time out. Abort only a transaction that kafka-transactions.sh find-hanging lists.
             {{- else if eq $c.Labels.cause "below_min_isr" -}}

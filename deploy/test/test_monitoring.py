@@ -51,7 +51,7 @@ class MonitoringTest(unittest.TestCase):
         [command] = blocks("alerts.md", "Install the rules", "sh")
         by_chart = self.shell.render(GATEWAY, values)["PrometheusRule", "tiergate"]["spec"]
         with_slash = self.shell.render(GATEWAY, values.replace(BASE, BASE + "/"))["PrometheusRule", "tiergate"]["spec"]
-        by_command = yaml.safe_load(self.shell.run(f"{command}\ncat alerts.yaml"))
+        by_command = yaml.safe_load(self.shell.run(f"mkdir downloaded\ncp deploy/monitoring/alerts.yaml downloaded\ncd downloaded\n{command}\ncat alerts.yaml"))
         for rules in (by_chart, with_slash, by_command):
             self.assertIn("TiergateUploadsStuck", annotations(rules))
             for alert, found in annotations(rules).items():

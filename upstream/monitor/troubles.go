@@ -91,7 +91,7 @@ func (t *troubles) logOverdue(logger *slog.Logger, r *Round) {
 	t.causes = maps.Clone(t.causes)
 	switch {
 	case len(late) > 0 && len(before) == 0:
-		logger.Warn("uploads are overdue: look for errors of RemoteLogManager in the leader's log", lateFields(late)...)
+		logger.Warn("uploads are overdue: run tiergate offsets --check for the causes and their repairs", lateFields(late)...)
 		t.causes = map[overdue.Cause]bool{late[0].verdict.Cause: true}
 		t.logged = len(late)
 	case len(late) > 0 && len(late) >= 2*t.logged:

@@ -36,7 +36,8 @@ func (c Cause) NextStep() string {
 	case CopiesFail:
 		return `Search the leader's log for "Error occurred while copying log segments", and repair the access to remote storage.`
 	case CopyHangs:
-		return "Move the partition's leader to another replica. If it has no other replica, restart the leader."
+		return "Move the partition's leader to an intact replica, with the command that tiergate offsets --check prints. " +
+			"If it has no other replica, restart the leader."
 	case OpenTransaction:
 		return "Restart the producer, or wait for the transaction to time out. Abort only a transaction that kafka-transactions.sh find-hanging lists."
 	case BelowMinISR:
