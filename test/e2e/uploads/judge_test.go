@@ -80,6 +80,8 @@ func (o *oracle) fault(r *row, c claim) string {
 		if !inTime || r.configs["remote.storage.enable"] != "false" {
 			return "a false all-clear"
 		}
+	case overdue.Unverified:
+		return "a state that no reader here has chosen"
 	case overdue.Unknown:
 	default:
 		return "no state"
