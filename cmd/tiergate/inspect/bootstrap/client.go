@@ -160,7 +160,9 @@ func (c *Client) Explain(err error) error {
 	if cause == nil {
 		cause = cmp.Or(c.wrongProtocol(err), explainer.Explain(err), withLogHint(err))
 	}
-	all := fmt.Errorf("%s: %w%s", strings.Join(c.servers, ","), cause, c.forwardRemedy(err))
+	servers := strings.Join(c.servers, ",")
+	text := strings.Replace(cause.Error(), ": "+servers+": ", ": ", 1) // The error of a dial names its address too.
+	all := fmt.Errorf("%s: %s%s%.0w", servers, text, c.forwardRemedy(err), cause)
 	for _, server := range c.servers {
 		if refused := c.failure(server); refused != nil && len(c.servers) > 1 {
 			all = fmt.Errorf("%w\n%s: %w", all, server, cmp.Or(explainer.Explain(refused), refused))

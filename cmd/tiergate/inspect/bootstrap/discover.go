@@ -24,6 +24,7 @@ import (
 	"tiergate/internal/program"
 	"tiergate/upstream/login"
 	"tiergate/upstream/lookup"
+	"tiergate/upstream/survey"
 )
 
 const (
@@ -118,8 +119,30 @@ func discover(ctx context.Context, f Flags, features Features, software string, 
 	client.noteUnreachable(lookup.Brokers(resp), notes)
 	client.noteMisdirected(ctx, lookup.Brokers(resp), notes)
 	c.spareServers = client.spareServers(ctx, lookup.Brokers(resp), servers)
-	c.featureKeys = features.keys(ctx, client)
+	c.featureKeys = features.keys(ctx, client.toResponding(ctx, lookup.Brokers(resp)))
 	return c, nil
+}
+
+// oneBroker sends the requests that any broker can serve to one of them.
+type oneBroker struct {
+	*Client
+	id int32
+}
+
+func (b oneBroker) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	return b.Broker(int(b.id)).Request(ctx, req)
+}
+
+// toResponding returns a client for the first broker that has responded, or else c. kgo also gives the bootstrap servers their
+// turns, and a silent one would use up the time of a request.
+func (c *Client) toResponding(ctx context.Context, brokers []codec.Node) survey.Client {
+	ctx, cancel := context.WithTimeout(ctx, identifyTime)
+	defer cancel()
+	i := slices.IndexFunc(brokers, func(b codec.Node) bool { return c.failure(b.Address()) == nil })
+	if i < 0 || c.VerifyCluster(ctx, brokers[i].NodeID) != nil {
+		return c
+	}
+	return oneBroker{c, brokers[i].NodeID}
 }
 
 // spareServers returns the advertised addresses that the bootstrap servers lack to name the wanted number of brokers.
