@@ -39,9 +39,10 @@ In a terminal, the verdict follows the table: which partitions are overdue, why,
 --until-uploaded answers another question: is everything up to now in remote storage? ` +
 		`It notes each partition's topic id, log end and leader epoch, and waits until __remote_log_metadata shows finished segments ` +
 		`from the log start up to that end. Later writes do not prolong the wait. Without --topic, it takes all tiered topics. ` +
-		`It needs DESCRIBE and DESCRIBE_CONFIGS on the topics, and READ only on __remote_log_metadata. It reads that topic itself, so it needs no proxy. ` +
+		`It needs DESCRIBE and DESCRIBE_CONFIGS on the topics, and READ only on __remote_log_metadata. ` +
+		`Unless --topic has full names, it also needs DESCRIBE on the cluster. It reads the metadata topic itself, so it needs no proxy. ` +
 		`Kafka never uploads the active segment of a partition. If only active segments remain, the command prints the steps that close them, after about 35 s. ` +
-		`The proof is Kafka's own record, and "tiergate replicas --read" tests the storage. ` +
+		`The proof is Kafka's own record, and "tiergate replicas --read" tests the storage, once segments have left the disks. ` +
 		`Exit code 0 does not permit a wipe by itself: Kafka still needs __remote_log_metadata and an intact replica, and deleting a topic deletes its uploads.
 
 A narrow terminal shows fewer columns. --watch shows as many partitions as fit: overdue ones first, and then the largest backlog. ` +

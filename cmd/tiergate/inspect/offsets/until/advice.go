@@ -18,6 +18,7 @@ import (
 	"tiergate/cache/tiered"
 	"tiergate/cmd/tiergate/shell"
 	"tiergate/codec"
+	"tiergate/internal/output"
 	"tiergate/upstream/lookup"
 	"tiergate/upstream/monitor/overdue"
 	"tiergate/upstream/survey"
@@ -47,7 +48,9 @@ type plan struct {
 	remark string
 	// lift ends a delay of uploads, and close also closes the active segments.
 	lift, close string
-	made        time.Time
+	// isLocal means that no segment has left the disks, so no Fetch can test remote storage.
+	isLocal bool
+	made    time.Time
 }
 
 // advise makes plans for the topics that would otherwise wait for a write, or for a delay.
@@ -96,7 +99,7 @@ func (w *wait) planFor(ctx context.Context, partitions []*partition) plan {
 		return last
 	}
 
-	var made plan
+	made := plan{isLocal: !slices.ContainsFunc(partitions, func(p *partition) bool { return p.now.localStart > p.now.start })}
 	err := w.checkReplicas(ctx, partitions)
 	if err == nil {
 		settings := []string{localRetention + "=" + lowRetention}
@@ -224,7 +227,7 @@ func (w *wait) change(ctx context.Context, p *partition, settings ...string) (st
 
 // steps returns what the operator can do for some partitions, which are sorted.
 func (w *wait) steps(partitions []*partition) (steps []shell.Step) {
-	var topics, waitingTopics, transactions, lifts, closes, restores, closed []string
+	var topics, waitingTopics, transactions, lifts, closes, restores, closed, local []string
 	causes := map[cause]bool{}
 	tools := w.cluster.Tools()
 	for _, p := range partitions {
@@ -261,10 +264,13 @@ func (w *wait) steps(partitions []*partition) (steps []shell.Step) {
 		case plan.close != "":
 			closes = append(closes, plan.close)
 			closed = append(closed, topic)
+			if plan.isLocal {
+				local = append(local, topic)
+			}
 		}
 	}
 	if len(closes) > 0 {
-		steps = append(steps, w.closingSteps(closed, closes)...)
+		steps = append(steps, w.closingSteps(closed, local, closes)...)
 	}
 	steps = append(steps, shell.Step{Do: shell.Run, Text: "This lifts the delay of uploads:"}.WithCommands(lifts)...)
 	if len(closes)+len(lifts) > 0 {
@@ -279,7 +285,8 @@ func (w *wait) steps(partitions []*partition) (steps []shell.Step) {
 	return shell.WithLogin(w.cluster.ToolsLogin(), append(steps, restore.WithCommands(restores)...))
 }
 
-func (w *wait) closingSteps(topics, commands []string) []shell.Step {
+// closingSteps has the test before the commands. local are the topics for which that test cannot read remote storage.
+func (w *wait) closingSteps(topics, local, commands []string) []shell.Step {
 	tools := w.cluster.Tools()
 	read := []string{"tiergate", "replicas", "-b", tools.Bootstrap, "--read", "--topic", strings.Join(topics, ",")}
 	if tools.CommandConfig != "" {
@@ -289,8 +296,14 @@ func (w *wait) closingSteps(topics, commands []string) []shell.Step {
 		Do: shell.Run, Command: shell.Line(read...),
 		Text: "A low local retention makes Kafka close the active segments. It also deletes the topic's uploaded segments from the disks of all replicas, " +
 			"so remote storage then has the only copy, and consumers read from there. " +
-			"Run this test first, and go on only if it exits with 0. It checks all replicas, and reads segments that have left the disks already:",
+			"Run this test first, and go on only if it exits with 0. It needs READ, checks all replicas, and reads segments that have left the disks already:",
 	}
-	lower := shell.Step{Do: shell.Run, Text: "This lowers the local retention, and lifts any delay of uploads:"}
-	return append([]shell.Step{test}, lower.WithCommands(commands)...)
+	steps := []shell.Step{test}
+	if len(local) > 0 {
+		steps = append(steps, shell.Step{Do: shell.Fix, Topics: local, Text: "THAT TEST CANNOT READ REMOTE STORAGE for " + output.Listed(local) +
+			", because no segment has left the disks yet. Go on only if you have seen the uploaded segments in the bucket. " +
+			"To delete nothing instead, lower segment.ms, write a record to each pending partition when that time has passed, and restore segment.ms."})
+	}
+	lower := shell.Step{Do: shell.Run, Text: "This lowers the local retention, and lifts any delay of uploads. It needs ALTER_CONFIGS on the topic:"}
+	return append(steps, lower.WithCommands(commands)...)
 }

@@ -61,7 +61,7 @@ func finding(r result, c cause, format string, args ...any) status {
 func (w *wait) readConfigs(ctx context.Context) {
 	allowed := slices.DeleteFunc(slices.Clone(w.topics), func(topic string) bool { return isDenial(w.configs[topic].Err) })
 	configs, _ := lookup.TopicConfigs(ctx, w.cluster, allowed, // Each topic has the error too.
-		remoteStorageEnable, copyDisable, cleanupPolicy, copyLagTime, copyLagBytes, segmentBytes)
+		remoteStorageEnable, copyDisable, cleanupPolicy, copyLagTime, copyLagBytes, segmentBytes, localRetention)
 	maps.Copy(w.configs, configs)
 }
 

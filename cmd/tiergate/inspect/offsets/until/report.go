@@ -23,7 +23,8 @@ import (
 // maxExamples is the number of partitions that the text shows for each cause.
 const maxExamples = 5
 
-const limitsOfProof = "The proof is Kafka's own record in " + codec.RemoteLogMetadata + ". To test the storage itself, run tiergate replicas --read.\n" +
+const limitsOfProof = "The proof is Kafka's own record in " + codec.RemoteLogMetadata + ". " +
+	"To test the storage itself, run tiergate replicas --read, which reads segments that have left the disks.\n" +
 	"This result does not permit a wipe by itself. Kafka still needs " + codec.RemoteLogMetadata + " and an intact replica of each partition, " +
 	"and deleting a topic deletes its uploads.\n"
 
@@ -38,7 +39,7 @@ func (w *wait) report(out, stderr io.Writer, ended error) error {
 	}
 	text := w.headline(ended) + "\n" + w.scopeText() + examples(w.partitions)
 	if w.exitCode() == program.ExitOK {
-		text += limitsOfProof
+		text += w.loweredText() + limitsOfProof
 	}
 	size := output.SizeOf(words)
 	_, err := io.WriteString(words, size.Wrap(text)+shell.Printer{Size: size}.Text(w.steps(w.partitions)))
@@ -88,8 +89,26 @@ func (w *wait) targetsText() string {
 	return text + "\n"
 }
 
+// loweredText names the topics that an operator may have left with the low retention of an earlier run.
+func (w *wait) loweredText() string {
+	lowered := slices.DeleteFunc(slices.Clone(w.topics), func(topic string) bool {
+		return w.configs[topic].Values[localRetention] != lowRetention || len(w.advisor.restores[topic]) > 0
+	})
+	if len(lowered) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("If you have set %s=%s only to finish %s, restore the old value now.\n", localRetention, lowRetention, output.Listed(lowered))
+}
+
 // scopeText says what the result leaves out.
 func (w *wait) scopeText() (text string) {
+	if !w.Before.IsZero() && w.exitCode() == program.ExitOK {
+		var records int64
+		for _, p := range w.partitions {
+			records += max(p.target-p.start, 0)
+		}
+		text += fmt.Sprintf("That covers %s.\n", output.Count(int(records), "offset"))
+	}
 	if w.leftOut > 0 {
 		text += fmt.Sprintf("Left out: %s without remote storage.\n", output.Count(w.leftOut, "topic"))
 	}
@@ -100,7 +119,7 @@ func (w *wait) scopeText() (text string) {
 		text += "This user needs DESCRIBE on these topics: " + program.Printable(output.Listed(topics)) + ".\n"
 	}
 	if w.hidden.Unlisted != nil {
-		text += "ACLs may hide topics. To find them, grant DESCRIBE on the cluster, or name the topics with --topic.\n"
+		text += "ACLs may hide topics. To find them, grant DESCRIBE on the cluster, or give --topic their full names.\n"
 	}
 	return text
 }

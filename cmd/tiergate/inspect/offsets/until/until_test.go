@@ -40,7 +40,7 @@ func TestWaitsForTheTargetAlone(t *testing.T) {
 		r.await(`the target of 2 partitions is the log end`)
 		b.upload(504)
 		r.want(0, `^Remote storage has all records of 2 partitions, from the log start up to the log end at the start of this command\.\n`+
-			`Left out: 1 topic without remote storage\.\nThe proof is Kafka's own record .* replicas --read\.\n`+
+			`Left out: 1 topic without remote storage\.\nThe proof is Kafka's own record .* replicas --read, .*\n`+
 			`This result does not permit a wipe by itself\. .* intact replica .* deleting a topic deletes its uploads\.\n`)
 	}
 }
@@ -371,6 +371,22 @@ func TestCommandsForAQuietTopic(t *testing.T) {
 			}
 		})
 	}
+}
+
+// `replicas --read` exits with 0 without a read while the disks have all segments, even if the bucket is empty.
+func TestUntestedStorageIsNamed(t *testing.T) {
+	t.Parallel()
+	trimmed := logOf(100, 200)
+	trimmed.DeleteLocal(100)
+	b := newBed(t, sim.Kafka41, topicOf("orders", logOf(100, 200)), topicOf("trimmed", trimmed))
+	b.start(only()).wantPending(`--topic orders,trimmed\n2\. THAT TEST CANNOT READ REMOTE STORAGE for orders, because(?s:.*)3\. This lowers`)
+}
+
+func TestLowRetentionOfAnEarlierRunIsNamed(t *testing.T) {
+	t.Parallel()
+	topic := topicOf("orders", logOf(200, 200))
+	topic.Configs = map[string]string{"local.retention.ms": "1"}
+	newBed(t, sim.Kafka41, topic).start(only()).want(0, `local.retention.ms=1 only to finish orders, restore the old value now`)
 }
 
 // Closed segments may wait for the delay, so the local retention stays as it is.
