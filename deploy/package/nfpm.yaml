@@ -36,6 +36,7 @@ contents:
   - {src: deploy/monitoring/alerts.yaml, dst: /usr/share/doc/tiergate/deploy/monitoring/alerts.yaml, file_info: {mode: 0644}}
   - {src: deploy/monitoring/dashboard.json, dst: /usr/share/doc/tiergate/deploy/monitoring/dashboard.json, file_info: {mode: 0644}}
   - {src: cmd/tiergate/broker/recovery/doc.go, dst: /usr/share/doc/tiergate/cmd/tiergate/broker/recovery/doc.go, file_info: {mode: 0644}}
+  - {src: cmd/tiergate/servercert/doc.go, dst: /usr/share/doc/tiergate/cmd/tiergate/servercert/doc.go, file_info: {mode: 0644}}
   - {src: proxy/replica/doc.go, dst: /usr/share/doc/tiergate/proxy/replica/doc.go, file_info: {mode: 0644}}
   - {src: dist/LICENSES.txt, dst: /usr/share/doc/tiergate/copyright, file_info: {mode: 0644}}
   - {src: dist/tiergate.1.gz, dst: /usr/share/man/man1/tiergate.1.gz, file_info: {mode: 0644}}
