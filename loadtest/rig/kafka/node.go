@@ -238,11 +238,15 @@ func (n *Node) launch() error {
 // waitReady waits until the broker is fully up. It must respond to ApiVersions and appear in its own Metadata. Every
 // partition that it can lead must have a leader, and tiered storage must be initialized.
 func (n *Node) waitReady(ctx context.Context) error {
-	if err := n.running.AwaitReady(ctx, WaitTimeout, "a broker that responds", n.ready); err != nil {
-		return fmt.Errorf("node %d of Kafka %s: %w\n%s", n.options.NodeID, n.jars.Version, err, n.LogTail())
+	err := n.running.AwaitReady(ctx, WaitTimeout, "a broker that responds", n.ready)
+	if err == nil {
+		n.newDisk = false
+		return nil
 	}
-	n.newDisk = false
-	return nil
+	if !n.Running() {
+		err = fmt.Errorf("the broker ended before it responded: %w", err)
+	}
+	return fmt.Errorf("node %d of Kafka %s: %w\n%s", n.options.NodeID, n.jars.Version, err, n.LogTail())
 }
 
 // ready returns nil if the conditions of waitReady hold.
