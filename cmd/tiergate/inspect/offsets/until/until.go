@@ -130,7 +130,7 @@ func (w *wait) choose(ctx context.Context) error {
 	}
 	slices.Sort(w.topics)
 	for _, at := range monitor.Placements(resp.Topics) {
-		w.partitions = append(w.partitions, &partition{Partition: at.Partition, topicID: at.TopicID, status: status{result: pending, covered: -1}})
+		w.partitions = append(w.partitions, &partition{Partition: at.Partition, topicID: at.TopicID, result: pending, covered: -1})
 	}
 
 	if w.hidden, err = survey.FindHidden(ctx, w.cluster.Client, w.Patterns, visible, survey.Options{}); err != nil {
