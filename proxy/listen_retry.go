@@ -48,7 +48,7 @@ type lateListener struct {
 // listenTCP listens for plain TCP, as a broker does. With Go's default any client could choose
 // Multipath TCP, which has other kernel code for buffers, splice and low-water marks.
 func listenTCP(address string) (net.Listener, error) {
-	var config net.ListenConfig
+	config := net.ListenConfig{KeepAlive: -1} // Each connection gets its own values: see endpoint.admit.
 	config.SetMultipathTCP(false)
 	return config.Listen(context.Background(), "tcp", address)
 }

@@ -103,13 +103,13 @@ func (d *dialer) dialResolved(ctx context.Context, way route, own Own) (net.Conn
 	}
 	// Package net sets TCP_NODELAY by default.
 	tcpDialer := net.Dialer{Control: d.opts.Control, Timeout: d.opts.DialTimeout, KeepAliveConfig: tcp.KeepAlive()}
-	conn, err := tcpDialer.DialContext(ctx, "tcp", way.at.String())
+	conn, err := tcpDialer.DialTCP(ctx, "tcp", netip.AddrPort{}, way.at)
 	if err != nil {
 		return nil, err
 	}
 	d.health.update(way, func(h *health, now time.Time) { h.accepted = now })
 	host, _, _ := net.SplitHostPort(way.address) // It has been resolved.
-	return &brokerConn{TCPConn: conn.(*net.TCPConn), serverName: host, route: way}, nil
+	return &brokerConn{TCPConn: conn, serverName: host, route: way}, nil
 }
 
 // resolve returns where an address leads, by Options.ConnectTo and Options.LookupHost.
@@ -155,6 +155,13 @@ func race(
 	ctx context.Context, ways []route, busy func(route) bool, try func(ctx context.Context, i int) (net.Conn, error),
 ) (conn net.Conn, winner int, errs []error) {
 	n := len(ways)
+	if n == 1 { // A further goroutine and a timer would cost each new session a twentieth more.
+		conn, err := try(ctx, 0)
+		if err != nil {
+			return nil, -1, []error{err}
+		}
+		return conn, 0, []error{nil}
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type outcome struct {
