@@ -124,6 +124,48 @@ func TestHalfSentFramesStopNobody(t *testing.T) {
 	}
 }
 
+// Large frames that find no room wait from their first byte on, and so leave the last eighth to small ones. Without ticks,
+// only a full account would close a session.
+func TestLargeFramesLeaveTheLastEighth(t *testing.T) {
+	const frame, limit, clients = 256 << 10, 4 << 20, 14
+	s := newServerWithoutTicks(t, newBroker(t, versionsThenSilence(1000)).dial, rewrite.Rules{},
+		func(o *Options) { o.MaxBufferedBytes = limit })
+	piece := make([]byte, frame-100)
+	copy(piece, append(sized(frame), request(2, 11, 3)[codec.SizeLen:]...))
+	for i := range clients {
+		sent := piece
+		if i > 3 { // The first four frames want more than seven eighths.
+			sent = piece[:32<<10]
+		}
+		c := greet(t, s)
+		go func() { _, _ = c.Write(sent) }()
+		await(t, "the frame is collected, or waits for room", func() (settled bool) {
+			withSessionOf(t, s, c, func(se *session) {
+				settled = len(se.requests.frame.partial) == len(sent) || se.requests.stall == stallMemory
+			})
+			return settled
+		})
+		if total := s.account.total.Load(); total > limit {
+			t.Fatalf("%d bytes are kept, %d are the limit", total, limit)
+		}
+	}
+	awaitSessions(t, s, clients)
+}
+
+// withSessionOf calls f on the loop that has the session of a client, if there is one.
+func withSessionOf(t *testing.T, s *Server, client net.Conn, f func(*session)) {
+	t.Helper()
+	for _, l := range s.loops {
+		onLoop(t, l, func() {
+			for se := range l.sessions {
+				if se.peer.String() == client.LocalAddr().String() {
+					f(se)
+				}
+			}
+		})
+	}
+}
+
 // A frame that waits for room goes on when another session gives its own back, and nothing
 // of it is lost.
 func TestFrameWaitsForRoom(t *testing.T) {
