@@ -13,7 +13,7 @@ import (
 
 // haproxy returns the command that runs HAProxy in the foreground, with the best settings that were found for each kind
 // of work. For bulk transfers, splicing in both directions more than halves the CPU time. For small frames it is worse
-// than copying, and so is splice-auto. Pipes of 1 MiB save no more than pipes of 512 KiB. For producers of large
+// than copying, and so is splice-auto. Its pipes are as large as tiergate's largest. For producers of large
 // batches, copying the small responses saves a few percent.
 func (r Relay) haproxy() (*exec.Cmd, error) {
 	const bothWays = "option splice-request\n    option splice-response"
@@ -37,7 +37,7 @@ global
     nbthread %d
     maxconn 9200
     maxpipes 600
-    tune.pipesize 524288
+    tune.pipesize 1048576
     tune.bufsize %d
     no log
 defaults
