@@ -266,6 +266,7 @@ type Limits struct {
 	MaxInflight int `yaml:"max_inflight"`
 	// MaxPipes is how many kernel pipes forward large frames without copying them, on Linux. `0` switches pipes off.
 	//
+	// A pipe has 512 KiB. Up to half of the number goes to pipes of 1 MiB, which count twice.
 	// The default needs about 64 MiB, which is what the kernel allows an unprivileged user. tiergate copies the bytes
 	// if all pipes are in use, under gVisor, and if a seccomp filter refuses `splice` or pipes.
 	MaxPipes int `yaml:"max_pipes"`

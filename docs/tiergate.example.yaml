@@ -507,8 +507,9 @@ limits:
 
   # How many kernel pipes forward large frames without copying them, on Linux. 0 switches pipes off.
   #
-  # The default needs about 64 MiB, which is what the kernel allows an unprivileged user. tiergate copies the
-  # bytes if all pipes are in use, under gVisor, and if a seccomp filter refuses splice or pipes.
+  # A pipe has 512 KiB. Up to half of the number goes to pipes of 1 MiB, which count twice. The default needs
+  # about 64 MiB, which is what the kernel allows an unprivileged user. tiergate copies the bytes if all pipes
+  # are in use, under gVisor, and if a seccomp filter refuses splice or pipes.
   #max_pipes: 128
 
   # Limits the receive buffer of a socket. All busy sockets together may exceed their limits by 16 times this

@@ -156,7 +156,8 @@ type Options struct {
 	// the client.
 	MaxInflight int
 	// MaxPipes bounds the pipes of all loops together (Linux only). Large frames are spliced through pipes of 512 KiB,
-	// and are copied if no pipe is left. A negative value means no pipes. Under gVisor, there are none either.
+	// or of 1 MiB that count twice, and are copied if no pipe is left. A negative value means no pipes. Under gVisor, there
+	// are none either.
 	MaxPipes int
 	// MaxSocketBufferBytes limits the receive buffer of a socket, and limits its unsent bytes to half as much (Linux
 	// only). Busy flows share a reserve beyond it: see buffers.go. A negative value leaves the buffers to the kernel.

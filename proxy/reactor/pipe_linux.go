@@ -16,9 +16,9 @@ const (
 	// pipeSize is the capacity of a pipe. The kernel's default of 64 KiB would
 	// need eight times the system calls.
 	pipeSize = 512 << 10
-	// firstPipeSize is the capacity of a loop's first pipe, which carries all traffic as long as no reader lags. 1 MiB
-	// is Kafka's default for one partition in a Fetch response, and Linux's default maximum for a pipe.
-	firstPipeSize = 1 << 20
+	// largePipeSize is Kafka's default for a batch and for one partition in a Fetch response, and Linux's default maximum
+	// for a pipe. A frame that passes in one piece saves 20 fast producers a quarter of the CPU time.
+	largePipeSize = 1 << 20
 )
 
 // CanSplice says whether the system can move bytes between sockets without copying them.
@@ -39,15 +39,17 @@ type pipe struct {
 	size int
 	// filled is how many bytes are in it.
 	filled int
+	// shares is how often the pipe counts against the limit.
+	shares int64
 }
 
 // pipes is a loop's pool of pipes.
 type pipes struct {
 	sys *System
-	// idle has a pipe of firstPipeSize at its end, so that this pipe is used first and closed last.
+	// idle has the large pipes at its end, so that they are used first and closed last.
 	idle []*pipe
 	open int
-	// all counts the open pipes of all loops that share limit. An unprivileged user may have 64 MiB in pipes
+	// all counts the shares of the open pipes of all loops that have limit in common. An unprivileged user may have 64 MiB in pipes
 	// (/proc/sys/fs/pipe-user-pages-soft).
 	all   *atomic.Int64
 	limit int
@@ -85,7 +87,7 @@ func (p *pipes) make() *pipe {
 		}
 		return nil
 	}
-	size, err := p.resize(fds[1])
+	size, shares, err := p.resize(fds[1])
 	if err != nil || size < pipeMin {
 		// This user's soft limit is reached, and such a small pipe is worse than copying.
 		_ = p.sys.Close(fds[0])
@@ -98,17 +100,21 @@ func (p *pipes) make() *pipe {
 		return nil
 	}
 	p.open++
-	return &pipe{read: fds[0], write: fds[1], size: size}
+	p.all.Add(shares - 1) // take has added one.
+	return &pipe{read: fds[0], write: fds[1], size: size, shares: shares}
 }
 
-// resize sets the capacity of a new pipe, and returns the capacity that it got.
-func (p *pipes) resize(fd int) (int, error) {
-	if p.open == 0 {
-		if size, err := p.sys.Resize(fd, firstPipeSize); err == nil {
-			return size, nil
+// resize sets the capacity of a new pipe, and returns the capacity that it got. A loop's first pipe is always large, because it
+// carries all traffic as long as no reader lags. Further large pipes count twice, and get only half of the limit, because a small
+// pipe is still much cheaper than copying.
+func (p *pipes) resize(fd int) (size int, shares int64, err error) {
+	if p.open == 0 || p.all.Load() < int64(p.limit/2) {
+		if size, err = p.sys.Resize(fd, largePipeSize); err == nil {
+			return size, int64(min(1+p.open, largePipeSize/pipeSize)), nil
 		}
 	}
-	return p.sys.Resize(fd, pipeSize)
+	size, err = p.sys.Resize(fd, pipeSize)
+	return size, 1, err
 }
 
 // disable stops the use of pipes, because the system has refused a call.
@@ -134,7 +140,7 @@ func (p *pipes) give(back *pipe) {
 	switch {
 	case back.filled > 0:
 		p.drop(back)
-	case back.size < firstPipeSize:
+	case back.size < largePipeSize:
 		p.idle = slices.Insert(p.idle, 0, back)
 	default:
 		p.idle = append(p.idle, back)
@@ -146,7 +152,7 @@ func (p *pipes) drop(old *pipe) {
 	_ = p.sys.Close(old.read)
 	_ = p.sys.Close(old.write)
 	p.open--
-	p.all.Add(-1)
+	p.all.Add(-old.shares)
 }
 
 // own adjusts the count of open pipes when a connection joins the loop (n is 1) or leaves it (n is -1). moved is the

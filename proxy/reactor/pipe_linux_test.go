@@ -39,9 +39,9 @@ func TestPipesThatCannotBeHad(t *testing.T) {
 	}
 }
 
-// Only the first pipe is large, where the system allows that. Loops that share pipes share their limit.
+// Under a low limit, only the first pipe is large, where the system allows that. Loops that share pipes share their limit.
 func TestSizesAndLimitOfPipes(t *testing.T) {
-	for most, first := range map[int]int{firstPipeSize: firstPipeSize, pipeSize: pipeSize} {
+	for most, first := range map[int]int{largePipeSize: largePipeSize, pipeSize: pipeSize} {
 		sys := Kernel()
 		sys.Resize = func(_, size int) (int, error) {
 			if size > most {
@@ -61,6 +61,30 @@ func TestSizesAndLimitOfPipes(t *testing.T) {
 	}
 }
 
+// Large pipes take half of the limit, and all pipes together no more memory than small ones and one large one would.
+func TestLargePipesCountTwice(t *testing.T) {
+	const limit = 128
+	sys := Kernel()
+	sys.Resize = func(_, size int) (int, error) { return size, nil }
+	p := pipes{sys: &sys, limit: limit, all: new(atomic.Int64)}
+
+	var open []*pipe
+	sizes := map[int]int{}
+	for taken := p.take(); taken != nil; taken = p.take() {
+		open = append(open, taken)
+		sizes[taken.size]++
+	}
+	if large, small := sizes[largePipeSize], sizes[pipeSize]; large != 32 || 2*large+small != limit+1 {
+		t.Errorf("got %d large pipes and %d small ones", large, small)
+	}
+	for _, taken := range open {
+		p.drop(taken)
+	}
+	if left := p.all.Load(); left != 0 {
+		t.Errorf("%d shares are left without a pipe", left)
+	}
+}
+
 // The smaller pipes that were opened for lagging readers do not replace the large one.
 func TestLargePipeIsUsedFirstAndClosedLast(t *testing.T) {
 	sys := Kernel()
@@ -73,7 +97,7 @@ func TestLargePipeIsUsedFirstAndClosedLast(t *testing.T) {
 	}
 	for ticks := range 3 {
 		taken := p.take()
-		if taken.size != firstPipeSize || p.open != 3-ticks {
+		if taken.size != largePipeSize || p.open != 3-ticks {
 			t.Errorf("after %d ticks: got a pipe of %d bytes, and %d are open", ticks, taken.size, p.open)
 		}
 		p.give(taken)
