@@ -230,6 +230,12 @@ func release(versions *kmsg.ApiVersionsResponse) string {
 	return guess
 }
 
+// Lacks reports whether a broker has said that it does not offer an API, as some services for Kafka's protocol do.
+func (c *Cluster) Lacks(ctx context.Context, key kmsg.Key) bool {
+	resp, err := c.requestVersions(ctx, c.client)
+	return err == nil && !kversion.FromApiVersionsResponse(resp).HasKey(key.Int16())
+}
+
 func (c *connector) requestVersions(ctx context.Context, broker kmsg.Requestor) (*kmsg.ApiVersionsResponse, error) {
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.ClientSoftwareName, req.ClientSoftwareVersion = "tiergate", c.opts.Version

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"tiergate/test/kit/bounded"
 	"tiergate/test/kit/fixture"
@@ -261,6 +262,16 @@ func waits(t *testing.T, g *Guard) bool {
 
 func TestClientsDoNotWaitForAServiceClientWithoutALogin(t *testing.T) {
 	g := simulate(t, lentToAll, upstream.Security{}, kfake.EnableSASL(), kfake.Superuser("PLAIN", "user", "secret")).guard(rewriting)
+	wantAfterReading(t, g, findingUnknown)
+	if waits(t, g) {
+		t.Error("clients wait for a second reading")
+	}
+}
+
+func TestClientsDoNotWaitForABrokerWithoutDescribeACLs(t *testing.T) {
+	versions := kversion.Stable()
+	versions.SetMaxKeyVersion(kmsg.DescribeACLs.Int16(), -1)
+	g := simulate(t, lentToAll, upstream.Security{}, kfake.MaxVersions(versions)).guard(rewriting)
 	wantAfterReading(t, g, findingUnknown)
 	if waits(t, g) {
 		t.Error("clients wait for a second reading")

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/config"
 	"tiergate/internal/program"
@@ -59,6 +60,9 @@ func (g *Guard) read(ctx context.Context, earlier map[string]Link) reading {
 	case errors.Is(err, kerr.ClusterAuthorizationFailed):
 		return reading{denied: true, admitted: g.allOpen()}
 	case err != nil && !errors.Is(err, kerr.SecurityDisabled):
+		if g.brokers.Lacks(ctx, kmsg.DescribeACLs) {
+			return reading{err: err, admitted: g.allOpen()} // The first clients must not wait for readings that cannot succeed.
+		}
 		return reading{err: err}
 	case !slices.ContainsFunc(acls, func(a ACL) bool { return a.Allows && a.NamesHost() }):
 		return reading{known: true, admitted: g.allOpen()}
