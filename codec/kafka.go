@@ -3,7 +3,11 @@
 
 package codec
 
-import "github.com/twmb/franz-go/pkg/kmsg"
+import (
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
 
 // API keys that tiergate treats, as in ApiKeys.java.
 const (
@@ -107,6 +111,13 @@ func NeverTiered(topic string) bool {
 		return true
 	}
 	return false
+}
+
+// IsTopicName reports whether a text has the length and the characters of a topic's name. Source: Topic.validate.
+// A regular expression for that would take 230 KiB in every process.
+func IsTopicName(text string) bool {
+	const allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
+	return text != "" && len(text) <= 249 && strings.Trim(text, allowed) == ""
 }
 
 // RemoteStorage is the remote storage status of a topic (remote.storage.enable) or of a

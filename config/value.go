@@ -165,7 +165,7 @@ func (*Name) kind() string { return "name" }
 func (*Name) wanted() string { return wantName }
 
 func (n *Name) parse(text string) error {
-	if !isPlainName(text, 64) {
+	if !codec.IsTopicName(text) || len(text) > 64 {
 		return fmt.Errorf("want %s", wantName)
 	}
 	*n = Name(text)
@@ -178,7 +178,7 @@ func (*TopicName) wanted() string { return wantTopic }
 
 // parse makes the checks of org.apache.kafka.common.internals.Topic.validate.
 func (n *TopicName) parse(text string) error {
-	if !isPlainName(text, 249) || text == "." || text == ".." {
+	if !codec.IsTopicName(text) || text == "." || text == ".." {
 		return fmt.Errorf("want %s", wantTopic)
 	}
 	*n = TopicName(text)
@@ -190,16 +190,11 @@ func (*TopicPattern) kind() string { return "topic pattern" }
 func (*TopicPattern) wanted() string { return wantPattern }
 
 func (p *TopicPattern) parse(text string) error {
-	if !isPlainName(strings.NewReplacer("*", "a", "?", "a").Replace(text), 249) {
+	if !codec.IsTopicName(strings.NewReplacer("*", "a", "?", "a").Replace(text)) {
 		return fmt.Errorf("want %s", wantPattern)
 	}
 	*p = TopicPattern(text)
 	return nil
-}
-
-func isPlainName(text string, most int) bool {
-	const allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
-	return text != "" && len(text) <= most && strings.Trim(text, allowed) == ""
 }
 
 func (*Duration) kind() string { return "duration" }

@@ -14,6 +14,7 @@ import (
 	"regexp"
 	"strings"
 
+	"tiergate/codec"
 	"tiergate/upstream/lookup"
 )
 
@@ -25,11 +26,7 @@ const (
 	maxName    = 255
 )
 
-var (
-	// topicName is what Kafka accepts (Topic.java). It keeps a name from the network from being a path.
-	topicName  = regexp.MustCompile(`^[a-zA-Z0-9._-]{1,249}$`)
-	stagedName = regexp.MustCompile(`\.` + stagedMark + `[0-9a-f]{16}-delete$`)
-)
+var stagedName = regexp.MustCompile(`\.` + stagedMark + `[0-9a-f]{16}-delete$`)
 
 func isStaged(name string) bool {
 	return strings.HasSuffix(name, "-delete") && stagedName.MatchString(name)
@@ -58,7 +55,8 @@ type Log struct {
 }
 
 func (l Log) check() error {
-	if !topicName.MatchString(l.Topic) || l.Index < 0 || l.TopicID == [16]byte{} || len(l.Epochs) == 0 {
+	// The check of the name keeps a text from the network from being a path.
+	if !codec.IsTopicName(l.Topic) || l.Index < 0 || l.TopicID == [16]byte{} || len(l.Epochs) == 0 {
 		return errors.New("invalid name, topic id or leader epochs")
 	}
 	before := lookup.EpochStart{Epoch: -1, Offset: -1}

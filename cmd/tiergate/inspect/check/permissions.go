@@ -9,7 +9,6 @@ import (
 	"errors"
 	"maps"
 	"net/netip"
-	"regexp"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -117,16 +116,13 @@ func (b *Cluster) probePermissions(ctx context.Context, of *clusters.Cluster, a 
 	return nil
 }
 
-// topicName matches the names that a topic can have. Source: Topic.validate.
-var topicName = regexp.MustCompile(`^[a-zA-Z0-9._-]{1,249}$`)
-
 // guardedTopics returns the names and prefixes of topics that have an ACL. With allow.everyone.if.no.acl.found=true, only
 // these are closed, also for topics that do not exist yet.
 func guardedTopics(acls []hostacl.ACL) []resource {
 	guarded := map[resource]bool{}
 	for _, acl := range acls {
 		r := resource{acl.Resource.Kind, acl.Resource.Name, acl.Resource.Prefixed}
-		if r.kind == kmsg.ACLResourceTypeTopic && topicName.MatchString(r.name) && !codec.NeverTiered(r.name) {
+		if r.kind == kmsg.ACLResourceTypeTopic && codec.IsTopicName(r.name) && !codec.NeverTiered(r.name) {
 			guarded[r] = true
 		}
 	}
