@@ -52,11 +52,8 @@ func (f *flow) grow(n int) bool {
 		len(f.frame.partial) == 0 && (int64(n) == f.frame.left || f.frame.part == partFront) {
 		return true // a front that is there with the first read is not collected
 	}
-	whole := int64(len(f.frame.partial)) + f.frame.left
-	size := int(min(int64(max(need, 2*cap(f.frame.partial))), whole))
-	// Otherwise the first pieces of large frames would use up the eighth that is left for small ones.
-	willBeLarge := f.frame.part == partHold && whole > reactor.ReadSize
-	if (size > reactor.ReadSize || willBeLarge) && !f.takeRoom(size) {
+	size := int(min(int64(max(need, 2*cap(f.frame.partial))), int64(len(f.frame.partial))+f.frame.left))
+	if size > reactor.ReadSize && !f.takeRoom(size) {
 		return false
 	}
 	f.frame.partial = append(make([]byte, 0, size), f.frame.partial...)

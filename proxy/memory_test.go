@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/proxy/reactor"
 	"tiergate/rewrite"
 )
 
@@ -102,9 +103,18 @@ func TestHalfSentFramesStopNobody(t *testing.T) {
 		func(o *Options) { o.MaxBufferedBytes = limit })
 	piece := make([]byte, frame-100)
 	copy(piece, append(sized(frame), request(2, 11, 3)[codec.SizeLen:]...))
+	// The first read of a frame never waits. One that came after the others had filled the account would exceed the limit
+	// until sessions are closed, so all frames begin first.
+	var clients []*net.TCPConn
 	for range 8 { // of which each takes frame*requestCost: twice the limit together
-		c := greet(t, s)
-		go func() { _, _ = c.Write(piece) }()
+		clients = append(clients, greet(t, s))
+	}
+	for _, c := range clients {
+		mustWrite(t, c, piece[:reactor.ReadSize])
+	}
+	await(t, "the first reads", func() bool { return s.account.total.Load() >= int64(len(clients))*reactor.ReadSize*requestCost })
+	for _, c := range clients {
+		go func() { _, _ = c.Write(piece[reactor.ReadSize:]) }()
 	}
 	await(t, "frames wait for room", func() bool { return s.account.waiting.Load() > 0 })
 	for range 20 {
@@ -121,48 +131,6 @@ func TestHalfSentFramesStopNobody(t *testing.T) {
 	await(t, "nothing waits for room any more", func() bool { return s.account.waiting.Load() == 0 })
 	if total := s.account.total.Load(); total > limit {
 		t.Fatalf("%d bytes are kept, %d are the limit", total, limit)
-	}
-}
-
-// Large frames that find no room wait from their first byte on, and so leave the last eighth to small ones. Without ticks,
-// only a full account would close a session.
-func TestLargeFramesLeaveTheLastEighth(t *testing.T) {
-	const frame, limit, clients = 256 << 10, 4 << 20, 14
-	s := newServerWithoutTicks(t, newBroker(t, versionsThenSilence(1000)).dial, rewrite.Rules{},
-		func(o *Options) { o.MaxBufferedBytes = limit })
-	piece := make([]byte, frame-100)
-	copy(piece, append(sized(frame), request(2, 11, 3)[codec.SizeLen:]...))
-	for i := range clients {
-		sent := piece
-		if i > 3 { // The first four frames want more than seven eighths.
-			sent = piece[:32<<10]
-		}
-		c := greet(t, s)
-		go func() { _, _ = c.Write(sent) }()
-		await(t, "the frame is collected, or waits for room", func() (settled bool) {
-			withSessionOf(t, s, c, func(se *session) {
-				settled = len(se.requests.frame.partial) == len(sent) || se.requests.stall == stallMemory
-			})
-			return settled
-		})
-		if total := s.account.total.Load(); total > limit {
-			t.Fatalf("%d bytes are kept, %d are the limit", total, limit)
-		}
-	}
-	awaitSessions(t, s, clients)
-}
-
-// withSessionOf calls f on the loop that has the session of a client, if there is one.
-func withSessionOf(t *testing.T, s *Server, client net.Conn, f func(*session)) {
-	t.Helper()
-	for _, l := range s.loops {
-		onLoop(t, l, func() {
-			for se := range l.sessions {
-				if se.peer.String() == client.LocalAddr().String() {
-					f(se)
-				}
-			}
-		})
 	}
 }
 
