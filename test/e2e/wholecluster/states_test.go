@@ -121,6 +121,8 @@ var states = []struct {
 		defer producer.Close()
 		must(s.t, producer.ProduceSync(s.ctx, &kgo.Record{Topic: topic}).FirstErr())
 		s.cast = cast{javaClient: {"offset=" + topic}}
+		// A retry would not help, so the client gets the error that docs/earliest-pending-upload.md names.
+		s.fatal = map[string]string{javaClient + " offset": "UnknownServerException"}
 		s.keys.password = newFile(s.t, []byte("wrong"))
 		s.useSASL()
 		s.launch("tiergate_upstream_remote_storage_failures_total")
