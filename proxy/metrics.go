@@ -172,7 +172,8 @@ func newMetrics(s *Server) (*metrics, error) {
 		func() float64 { return float64(s.pending.count()) }))
 	m.unaccepted = counters("accept_failures_total",
 		"Times that no connection could be accepted, by reason; clients wait in the kernel's queue meanwhile.", "reason")
-	m.pipes = gauges("pipes", "Kernel pipes that are open now, for large frames to pass without being copied.").WithLabelValues()
+	m.pipes = gauges("pipes", "Kernel pipes that are open now, for large frames to pass without being copied. "+
+		"Those of 1 MiB count twice against max_pipes.").WithLabelValues()
 	track(m, prometheus.NewGaugeFunc(gauge("unbound_ports",
 		"Configured ports that tiergate does not listen on yet, because an outgoing connection of this machine holds them."),
 		func() float64 { return float64(s.unbound.Load()) }))
