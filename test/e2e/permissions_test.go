@@ -291,7 +291,7 @@ func testPrintedACLs(t *testing.T, version string) {
 		file := a.write(fmt.Sprintf("upstream: {bootstrap_servers: [%q], sasl: {mechanism: SCRAM-SHA-256, username: %s, password_file: %q}}\n"+
 			"monitor: {topics: [%q]}\n", a.cluster.Node(nodeID).ListenerAddress(saslListener), user, a.file(user), openPrefix+"*"))
 		a.paste(file, user)
-		a.Must(security.Revoke(ctx, a.cluster, user, a.topicIn(uploadedState), kadm.OpRead, kadm.OpDescribeConfigs))
+		a.revoke(user, a.topicIn(uploadedState), kadm.OpRead, kadm.OpDescribeConfigs)
 		a.wantOnlyNeeded(file, user, "DESCRIBE "+cluster, "DESCRIBE TRANSACTIONAL_ID *", "DESCRIBE_CONFIGS "+cluster,
 			"DESCRIBE_CONFIGS "+metadata, "DESCRIBE_CONFIGS TOPIC "+openPrefix, "READ "+metadata, "READ TOPIC "+openPrefix)
 	})
@@ -438,15 +438,27 @@ func (a *aclStand) wantMonitored(on side) {
 	}
 }
 
-// wantOnlyNeeded takes each of a user's ACLs away in turn. The broker must then deny the request for which it was granted,
-// and check must print that ACL and no other.
-func (a *aclStand) wantOnlyNeeded(file, user string, want ...string) {
+// revoke returns once the broker lists none of the ACLs. It applies their deletion after the controller has confirmed it.
+func (a *aclStand) revoke(user, topic string, operations ...kadm.ACLOperation) {
+	a.Must(security.Revoke(a.Ctx, a.cluster, user, topic, operations...))
+	a.Await("the deletion of the ACLs for "+topic, func(context.Context) error {
+		return failUnless(!slices.ContainsFunc(a.aclsOf(user), func(acl kadm.DescribedACL) bool { return acl.Name == topic }))
+	})
+}
+
+func (a *aclStand) aclsOf(user string) []kadm.DescribedACL {
 	filter := kadm.NewACLs().Allow("User:" + user).AllowHosts().AnyResource().ResourcePatternType(kadm.ACLPatternAny).Operations(kadm.OpAny)
 	described, err := a.cluster.Admin().DescribeACLs(a.Ctx, filter)
 	a.Must(err)
+	return described[0].Described
+}
+
+// wantOnlyNeeded takes each of a user's ACLs away in turn. The broker must then deny the request for which it was granted,
+// and check must print that ACL and no other.
+func (a *aclStand) wantOnlyNeeded(file, user string, want ...string) {
 	client := a.clientOf(user)
 	var got []string
-	for _, acl := range described[0].Described {
+	for _, acl := range a.aclsOf(user) {
 		name := fmt.Sprintf("%v %v %s", acl.Operation, acl.Type, acl.Name)
 		got = append(got, name)
 		isDenied := func(ctx context.Context) bool { return a.isDenied(ctx, client, acl) }
