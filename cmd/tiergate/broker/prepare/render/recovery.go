@@ -83,16 +83,15 @@ func unlatchedText(o *outcome.Outcome) string {
 	return "Kafka can start on this disk again.\n"
 }
 
-// orderText has the start order, for operators whose runbooks go by it. A dry run has no step that names the records.
+// orderText says which broker goes first. Only a dry run needs it, because that has no step that names the records.
 func orderText(o *outcome.Outcome) string {
-	if len(o.Judgments.ToRestore().Stopped()) == 0 || o.Options.InPod {
+	if !o.DryRun || o.Options.InPod {
 		return ""
 	}
-	text := fmt.Sprintf("If your runbook goes by start orders: this broker has start order %d.\n", o.StartOrder)
-	if o.DryRun && len(o.Judgments.Holding(outcome.UncheckedReplica)) == 0 {
-		text = "The broker with the most records beyond remote storage goes first. " + advice.BeyondRemoteText(o) + "\n" + text
+	if len(o.Judgments.ToRestore().Stopped()) == 0 || len(o.Judgments.Holding(outcome.UncheckedReplica)) > 0 {
+		return ""
 	}
-	return text
+	return "The broker with the most records beyond remote storage goes first. " + advice.BeyondRemoteText(o) + "\n"
 }
 
 // warningsText names the problems that do not hold the broker back.
