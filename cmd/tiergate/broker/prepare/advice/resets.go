@@ -106,7 +106,7 @@ func resetSteps(o *outcome.Outcome) []shell.Step {
 // repeatsText says what a reset costs. Remote storage tells only offsets, of which some can be markers of transactions.
 func repeatsText(g outcome.GroupAhead) string {
 	if g.MaxRepeated == 0 {
-		return fmt.Sprintf("%s reads no record of %s again.", g.Group, g.ID())
+		return fmt.Sprintf("%s does not have to read any record of %s twice.", g.Group, g.ID())
 	}
 	text := fmt.Sprintf("%s reads up to %s of %s again.", g.Group, CountRecords(g.MaxRepeated), g.ID())
 	if g.ShorterTo != nil {

@@ -111,7 +111,8 @@ func checkStep(o *outcome.Outcome) shell.Step {
 			Listed(unprotected)) + check.Text
 	}
 	if o.Options.Restore {
-		check.Text = "Start the producers only when all brokers run, and you have done what the following check prints. " + check.Text
+		check.Text = "Start the producers only when all brokers run, and you have done what the following check prints. " +
+			"docs/after-recovery.md has the last steps for the whole cluster. " + check.Text
 	}
 	return check
 }

@@ -180,6 +180,7 @@ func restoredText(o *outcome.Outcome) string {
 	}
 	return fmt.Sprintf("%s %s from remote storage:\n%s", verb, program.Count(len(o.Restored), "partition"), tableText(lines)) +
 		"Records after LAST were not uploaded. Unless another replica has them, they are lost, and their offsets are given out again.\n" +
+		"IF YOU HAVE REPLACED A DISK THAT CAN STILL BE READ, it may have them. Copy it back before the start: see docs/restore.md.\n" +
 		undeletedText(o)
 }
 
