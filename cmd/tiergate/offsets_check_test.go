@@ -89,7 +89,7 @@ func TestCheckNamesTheFullDiskOfAFollower(t *testing.T) {
 	cluster := sampleCluster(t, sim.Kafka43)
 	stand.Must(t, cluster.MoveLeader("clicks", 0, 0))
 	cluster.SetDisk(2, sim.Disk{UsableBytes: 1 << 30, TotalBytes: 100 << 30})
-	wantCheck(t, cluster, program.ExitOK, `node 2's, at 99 %\.\nA disk of node 2 is nearly full: /mem/kfake has 1\.0 GiB free, of 100 GiB\.\n$`, "-t", "clicks")
+	wantCheck(t, cluster, program.ExitOK, `node 2's, at 99 %\.\nA disk of node 2 is nearly full: /mem/kfake has 1\.0 GiB free, of 100 GiB\.\nDelete no segment files\. docs/late-uploads\.md says how to free space safely\.\n$`, "-t", "clicks")
 }
 
 // A damaged replica is in sync, but would delete remote data as leader.
@@ -182,7 +182,8 @@ func TestCheckNamesAFullDiskBeforeItWaits(t *testing.T) {
 	cluster.SetDisk(2, sim.Disk{UsableBytes: 1 << 30, TotalBytes: 100 << 30})
 	stand.Must(t, cluster.Update("orders", 0, func(l *tierlog.Log) { l.Restart(5) }))
 	_, notes := wantCheck(t, cluster, exitCannotTell, `A disk of node 2 is nearly full`, "-t", "orders", "--timeout", "5s")
-	const want = "note: A disk of node 2 is nearly full: /mem/kfake has 1.0 GiB free, of 100 GiB.\nnote: waiting for up to "
+	const want = "note: A disk of node 2 is nearly full: /mem/kfake has 1.0 GiB free, of 100 GiB.\n" +
+		"note: Delete no segment files. docs/late-uploads.md says how to free space safely.\nnote: waiting for up to "
 	if !strings.HasPrefix(notes, want) || strings.Count(notes, "nearly full") != 1 {
 		t.Errorf("standard error is %q, want %q at its start, and only once", notes, want)
 	}

@@ -67,7 +67,7 @@ func (d disks) countNearlyFull() (n int) {
 	return n
 }
 
-// nearlyFull has a line for each of the fullest disks that are nearly full, and one for the nodes of the others.
+// nearlyFull has a line for each of the fullest disks that are nearly full, one for the nodes of the others, and one of advice.
 func (d disks) nearlyFull() string {
 	var text strings.Builder
 	var others []int32
@@ -83,6 +83,9 @@ func (d disks) nearlyFull() string {
 	}
 	if len(others) > 0 {
 		fmt.Fprintf(&text, "More disks are nearly full, on %s.\n", nodeList(others))
+	}
+	if text.Len() > 0 {
+		text.WriteString("Delete no segment files. docs/late-uploads.md says how to free space safely.\n")
 	}
 	return text.String()
 }

@@ -174,7 +174,7 @@ func (p *partition) findObstacle(history remotemetadata.History, config lookup.C
 	case exceedsSegment:
 		return blocked(notStarted, "closed segments wait, and node %d has not begun to copy them", log.leader)
 	case !p.committed.isCompared || time.Since(log.since) < patience || time.Since(p.blockedAt) < patience:
-		return notStarted, fmt.Sprintf("no copy is running; a run that sees none for %v says how to close the active segment", patience)
+		return notStarted, fmt.Sprintf("no copy is running; a longer run says how to close the active segment, once it has seen none for %v", patience)
 	}
 	return activeSegment, "only the active segment remains, which Kafka does not upload until it is closed"
 }
