@@ -32,16 +32,17 @@ const (
 )
 
 // keys returns the YAML lines for the features.
-func (f Features) keys(ctx context.Context, client survey.Client) string {
-	keys := f.monitorKey(ctx, client)
+func (f Features) keys(ctx context.Context, client survey.Client, forFile bool) string {
+	keys := f.monitorKey(ctx, client, forFile)
 	if f.AnyListOffsetsVersion {
 		keys += "any_list_offsets_version: true # serves -6 to clients that lack version 11 of ListOffsets too\n"
 	}
 	return keys
 }
 
-// monitorKey returns the YAML lines for the upload monitor.
-func (f Features) monitorKey(ctx context.Context, client survey.Client) string {
+// monitorKey returns the YAML lines for the upload monitor. A file must also suit the topics that later ACLs reveal.
+// Without a file, each start counts again, so only the visible partitions decide.
+func (f Features) monitorKey(ctx context.Context, client survey.Client, forFile bool) string {
 	const purpose = " # reports late uploads on the status page, in the log and in metrics\n"
 	monitor := func(keys ...string) string {
 		if f.WithoutRead {
@@ -69,7 +70,7 @@ func (f Features) monitorKey(ctx context.Context, client survey.Client) string {
 	switch {
 	case partitions > smallCluster:
 		return withoutLimit
-	case mayHideTopics(ctx, client, visible):
+	case forFile && mayHideTopics(ctx, client, visible):
 		return "# ACLs may hide topics from this login. In a small cluster, monitor: {} also has metrics for each partition.\n" + withoutLimit
 	}
 	return monitor()
