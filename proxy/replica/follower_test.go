@@ -118,7 +118,13 @@ func TestStories(t *testing.T) {
 			w.connect()
 		}, 100, "skipped 400"},
 		"a move with an outage and an election": {requested, &always{Move}, outageAndElection, 400, "skipped 400, held no_epochs, skipped 400, released, built 400"},
-		"a move whose X is in no segment":       {requested, &always{Move}, func(w *world) { w.remote = w.remote[:2] }, 100, "skipped 400, not_built 100"},
+		"a move with KIP-1023 whose X is in no segment": {requested, &always{Move}, func(w *world) {
+			w.lastTiered, w.remote = true, w.remote[:2]
+		}, 100, "skipped 400, not_built 100, skipped 400, not_built 100, skipped 400, not_built 100"},
+		"KIP-1023 without a move, and X in no segment": {requested, &always{Copy}, func(w *world) {
+			w.lastTiered, w.remote = true, w.remote[:2]
+		}, 100, "skipped 400, not_built 100, skipped 400, not_built 100"},
+		"a move whose X is in no segment": {requested, &always{Move}, func(w *world) { w.remote = w.remote[:2] }, 100, "skipped 400, not_built 100"},
 	} {
 		w := newWorld(usualLeader(), c.mode, c.mover)
 		c.fault(w)

@@ -79,10 +79,13 @@ func (r *round) move(ctx context.Context, checks []*check) {
 	room, tried := r.pace.room(r.opts.Now()), 0
 	for i, c := range checks {
 		late := tried > 0 && r.opts.Now().Sub(r.now) >= moveBudget
+		waits := i < len(choices) && choices[i] == Wait
 		switch {
+		case c.p.requested && c.p.skips() && !waits: // A new decision at each look would keep it at X for ever.
+			r.leave(c)
 		case i >= len(choices), choices[i] == Copy, !candidates[i].Downloads(), c.offset() >= c.log.pending():
 			r.copy(c)
-		case choices[i] == Wait, room == 0, late:
+		case waits, room == 0, late:
 			r.hide(c.row, c.p)
 			c.p.move.becomeWaiting()
 			if c.p.move == moving {
@@ -127,6 +130,11 @@ func (r *round) settleUnseen(c *check) (settled bool) {
 // copy leaves a replica to Kafka until the next look.
 func (r *round) copy(c *check) {
 	c.p.becomeWithdrawn()
+	r.leave(c)
+}
+
+// leave lets a replica go on as it is until the next look.
+func (r *round) leave(c *check) {
 	if next := r.now.Add(lookEvery); next.After(c.p.nextLook) {
 		c.p.nextLook = next
 	}

@@ -80,6 +80,7 @@ func (f *Follower) decide(ctx context.Context, q Question, p *partition, t *topi
 			f.opts.Board.pause(f.pause(Timeout), f.opts.Now().Add(timeoutPause))
 		}
 	}
+	p.requested = q.Requested
 	p.becomeDecided(d, log, f.opts.Now())
 }
 

@@ -48,6 +48,8 @@ type start struct {
 	// epoch is the leader epoch of X, and entirelyLocal whether the leader had its whole log at the decision.
 	epoch         int32
 	entirelyLocal bool
+	// requested: the decision is for the follower's own -6.
+	requested bool
 	// retried: a Fetch has had the topic's id since the last ListOffsets, so the name means the same topic.
 	retried bool
 
