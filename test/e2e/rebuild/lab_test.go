@@ -85,6 +85,11 @@ func topics(name string, replicas ...int32) []rebuildlab.Topic {
 func (l *namespaceLab) fill(topics ...rebuildlab.Topic) (stop func()) {
 	l.T.Helper()
 	l.Must(l.rig.Fill(l.Ctx, topics...))
+	return l.produce(topics...)
+}
+
+// produce produces to topics until the result is called.
+func (l *namespaceLab) produce(topics ...rebuildlab.Topic) (stop func()) {
 	stopProducer := l.rig.Produce(l.Ctx, topics...)
 	l.T.Cleanup(func() { stopProducer() })
 	return func() { l.T.Helper(); l.Must(stopProducer()) }

@@ -193,7 +193,7 @@ func (l *namespaceLab) fromContainer(flags ...string) *cluster.Command {
 func newBroker(l *namespaceLab) {
 	metadata := rebuildlab.Topic{Name: "__remote_log_metadata", Partitions: 1, Replicas: []int32{1, 2}}
 	moved := topics("new", 1, 2)
-	stop := l.fill(moved...)
+	l.Must(l.rig.Fill(l.Ctx, moved...))
 	l.Must(l.rig.Reassign(l.Ctx, nil, metadata))
 	l.Must(l.WipeDisk(l.Ctx, l.node, metadata.Name))
 	p := l.rebuild("-b", l.rig.ReplicationAddress(1))
@@ -208,6 +208,8 @@ func newBroker(l *namespaceLab) {
 	l.awaitTrue("a redirect of the new port", func() bool { return strings.Contains(l.rules(), " . "+port) })
 	l.Must(l.AwaitISR(l.Ctx, 2, rebuildlab.Names(moved...)...))
 	l.pending(moved...)
+	// With writes during the elections, a segment could end where a leader epoch does, which rules a skip out.
+	stop := l.produce(moved...)
 	l.Must(l.rig.Reassign(l.Ctx, []int32{l.node}, moved...))
 	if l.ends(p, 0); !strings.Contains(p.Output(), "3 partitions skipped") {
 		l.T.Error("want 3 partitions that have skipped")
