@@ -78,15 +78,16 @@ func (f Flags) Discover(ctx context.Context, software string, notes io.Writer) (
 
 // Discover reads the broker list. Notes on the flags and on long waits are written to notes.
 func Discover(ctx context.Context, f Flags, features Features, software string, notes io.Writer) (*Cluster, error) {
-	return discover(ctx, f, features, software, notes, false)
+	return discover(ctx, f, features, software, notes, 0)
 }
 
 // DiscoverForFile is Discover for a configuration that outlives this process, and so needs several bootstrap servers.
 func DiscoverForFile(ctx context.Context, f Flags, features Features, software string, notes io.Writer) (*Cluster, error) {
-	return discover(ctx, f, features, software, notes, true)
+	return discover(ctx, f, features, software, notes, fileServers)
 }
 
-func discover(ctx context.Context, f Flags, features Features, software string, notes io.Writer, forFile bool) (*Cluster, error) {
+// discover looks for as many brokers as servers says, to make them bootstrap servers. Only a file needs any.
+func discover(ctx context.Context, f Flags, features Features, software string, notes io.Writer, servers int) (*Cluster, error) {
 	client, err := Open(ctx, f.BootstrapServers, f.Flags, Options{ClientID: "tiergate", Software: software, Timeout: listTime, Forwards: f.Forwards})
 	if err != nil {
 		return nil, err
@@ -117,9 +118,8 @@ func discover(ctx context.Context, f Flags, features Features, software string, 
 	c.certificateRequested = client.certificateRequested.Load()
 	client.noteUnreachable(lookup.Brokers(resp), notes)
 	client.noteMisdirected(ctx, lookup.Brokers(resp), notes)
-	if forFile {
-		c.spareServers = client.spareServers(ctx, lookup.Brokers(resp), fileServers)
-	}
+	c.spareServers = client.spareServers(ctx, lookup.Brokers(resp), servers)
+	forFile := servers > 0
 	c.featureKeys = features.keys(ctx, client.toResponding(ctx, lookup.Brokers(resp)), forFile)
 	return c, nil
 }
