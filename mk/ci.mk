@@ -6,6 +6,11 @@ GOLANGCI  := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.16.0
 ACTIONLINT := github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 GOTESTSUM := gotest.tools/gotestsum@v1.13.0
 
+# The compiler spends about a fifth of its time on collecting garbage. These targets start no test that would inherit the setting.
+COMPILING := build test-tools vet lint-go vuln precompile image-root dist
+$(COMPILING): export GOGC ?= 400
+$(COMPILING): export GOMEMLIMIT ?= 4GiB
+
 ##@ The parts of CI
 
 vet:

@@ -11,7 +11,7 @@ RELEASE_PROFILE := cmd/tiergate/release.pgo
 
 # With STRICT, a step fails if it cannot check anything.
 release-check: export GOTOOLCHAIN = $(RELEASE_GO)
-release-check: ## what a release must pass: the steps of CI, of which none may be left out; at most an hour
+release-check: ## what a release must pass: the steps of CI, of which none may be left out; about an hour
 	@[ -z "$$(git status --porcelain)" ] || { echo 'commit your changes first'; exit 1; }
 	STRICT=1 .ci/run
 
