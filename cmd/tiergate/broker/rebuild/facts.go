@@ -28,6 +28,8 @@ const (
 type factSource struct {
 	lookUp   func(context.Context, []*policy.Facts)
 	patience time.Duration
+	// found gets the facts of each lookup, also if no Fetch waits for them any longer.
+	found func([]*policy.Facts)
 
 	mu    sync.Mutex
 	known map[lookup.Partition]*knownFacts
@@ -58,7 +60,6 @@ func (s *factSource) fill(ctx context.Context, all []*policy.Facts) (late map[lo
 			f.Assigned = k.Assigned
 			f.Config = k.Config
 			f.LeaderBytes = k.LeaderBytes
-			f.OwnBytes = placement.Unknown
 			f.Starting = k.Starting
 		} else {
 			late[f.Partition] = true
@@ -89,6 +90,7 @@ func (s *factSource) refresh(ctx context.Context, all []*policy.Facts) (needed [
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), placement.RequestTimeout)
 			defer cancel()
 			s.lookUp(ctx, due)
+			s.found(due)
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			for _, f := range due {

@@ -120,7 +120,9 @@ func (m *mover) forgetFirst() {
 }
 
 func newMover(p policy.Policy, self int32, facts *factSource, note func(string), now func() time.Time) *mover {
-	return &mover{policy: p, self: self, lookUp: facts.fill, note: note, now: now, histories: map[lookup.Partition]*history{}}
+	m := &mover{policy: p, self: self, lookUp: facts.fill, note: note, now: now, histories: map[lookup.Partition]*history{}}
+	facts.found = m.explainCopies
+	return m
 }
 
 func (m *mover) history(p lookup.Partition) *history {
@@ -146,7 +148,7 @@ func (m *mover) Choose(ctx context.Context, candidates []replica.Candidate) []re
 	var open []*policy.Facts
 	for i, c := range candidates {
 		all[i] = policy.Facts{
-			Topic: c.Topic, Index: c.Partition,
+			Topic: c.Topic, Index: c.Partition, OwnBytes: placement.Unknown,
 			End: c.End, LogStart: c.LogStart, LocalStart: c.LocalStart, Pending: c.Pending, LeaderEnd: c.LeaderEnd,
 		}
 		reasons[i] = m.policy.ByOffsets(&all[i])
@@ -212,6 +214,20 @@ func (m *mover) Choose(ctx context.Context, candidates []replica.Candidate) []re
 		h.end = f.End
 	}
 	return choices
+}
+
+// explainCopies records the reasons of the replicas that Kafka copies whatever the choice. If their facts come late,
+// a short copy ends before Choose sees it again.
+func (m *mover) explainCopies(all []*policy.Facts) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, f := range all {
+		if !f.Downloads() {
+			seen := *f
+			seen.InSync = false // It ended below X when the lookup began.
+			m.history(f.Partition).copied(against(m.policy, &seen))
+		}
+	}
 }
 
 // against returns why a replica is not to skip, or "". One that Kafka copies gets policy.Copying only if a skip would pay.

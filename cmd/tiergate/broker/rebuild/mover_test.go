@@ -7,6 +7,7 @@ import (
 	"context"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"tiergate/cmd/tiergate/broker/placement"
@@ -164,7 +165,7 @@ func TestASlowLookupHoldsNoFetchUp(t *testing.T) {
 		<-release
 		lookups++
 		quick(ctx, all)
-	}}
+	}, found: m.explainCopies}
 	m.lookUp = facts.fill
 	m.history(lookup.Partition{Topic: "orders", Index: 2}).why = policy.LargeLocalLog
 	m.expect(0, "WWC")
@@ -173,5 +174,30 @@ func TestASlowLookupHoldsNoFetchUp(t *testing.T) {
 	facts.patience = time.Minute
 	if m.expect(0, "WMW"); lookups != 1 {
 		t.Errorf("%d lookups, want 1", lookups)
+	}
+}
+
+// The replica fetches once, and is in sync before the lookup ends.
+func TestACopyGetsItsReasonFromALateLookup(t *testing.T) {
+	for want, config := range map[policy.Reason]placement.TopicConfig{
+		policy.Copying: {Tiered: true},
+		policy.Unclean: {Tiered: true, Unclean: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			release := make(chan struct{})
+			facts := &factSource{patience: factsPatience, known: map[lookup.Partition]*knownFacts{}, lookUp: func(_ context.Context, all []*policy.Facts) {
+				<-release
+				all[0].Config = config
+				all[0].LeaderBytes = 1000 * mib
+				all[0].InSync = true
+			}}
+			m := newMover(policy.Policy{}, 3, facts, func(string) {}, time.Now)
+			m.Choose(t.Context(), []replica.Candidate{{Topic: "orders", Replica: 3, Pending: 1000, LeaderEnd: 1100}})
+			close(release)
+			synctest.Wait()
+			if got := m.snapshot()[lookup.Partition{Topic: "orders"}].why; got != want {
+				t.Errorf("got the reason %q, want %q", got, want)
+			}
+		})
 	}
 }
