@@ -28,6 +28,7 @@ import (
 	"tiergate/rewrite"
 	"tiergate/rewrite/pendingupload"
 	"tiergate/test/kit/bounded"
+	"tiergate/test/kit/stand"
 )
 
 // The model of sessions: a loop with all of its sessions, driven without sockets. Peers, some
@@ -1238,6 +1239,7 @@ func TestAccountBehindABadResponse(t *testing.T) {
 // where nothing was disturbed; a session to which nothing comes has a deadline; and no
 // session, descriptor, pipe, waiting flow or byte is left.
 func TestSessionModel(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	null, a := nullFile(t), newModelTLS(t)
 	if f := flag.Lookup("rapid.checks"); f.Value.String() == f.DefValue {
 		if err := flag.Set("rapid.checks", fmt.Sprint(modelChecks/shrink)); err != nil {

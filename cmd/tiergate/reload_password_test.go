@@ -19,6 +19,7 @@ import (
 	"tiergate/test/kit/bounded"
 	"tiergate/test/kit/fixture"
 	"tiergate/test/kit/reserved"
+	"tiergate/test/kit/stand"
 )
 
 // directory is a simulated broker with PLAIN, whose password can change, behind a tiergate process.
@@ -158,6 +159,7 @@ func TestReloadKeepsAWorkingPassword(t *testing.T) {
 
 // The file gets the new password before the brokers do.
 func TestKeptPasswordEndsWhenItIsRefused(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Parallel()
 	d := startDirectory(t, "password_file")
 	d.write("second")

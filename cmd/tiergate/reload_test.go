@@ -22,6 +22,7 @@ import (
 	"tiergate/loadtest/rig/sim"
 	"tiergate/test/kit/bounded"
 	"tiergate/test/kit/fixture"
+	"tiergate/test/kit/stand"
 )
 
 // file is the configuration of a process.
@@ -237,6 +238,7 @@ func TestAdminControl(t *testing.T) {
 
 // A reload that takes longer than receiving a request may take has its result all the same.
 func TestSlowReloadHasAResult(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Parallel()
 	port, _ := reservePorts(t, 1)
 	silent := fmt.Sprintf("127.0.0.1:%d", port)

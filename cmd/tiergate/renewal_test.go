@@ -18,6 +18,7 @@ import (
 
 // Neither a changed file, a reload nor an upgrade replaces a working certificate with one that clients refuse.
 func TestWrongRenewal(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Parallel()
 	ca := newAuthority(t, "ca")
 	cluster := startSecured(t, nil)

@@ -21,6 +21,7 @@ import (
 	"tiergate/loadtest/rig/tierlog"
 	"tiergate/test/kit/bounded"
 	"tiergate/test/kit/fixture"
+	"tiergate/test/kit/stand"
 )
 
 // tagged are the tags of a page, and tables its rows: the texts of their cells, separated by |.
@@ -286,6 +287,7 @@ func TestLargeClusterWithoutAFile(t *testing.T) {
 
 // With Kafka 3.8, nothing is known until __remote_log_metadata is read. The simulated cluster lacks that topic.
 func TestStatusWithoutTheMetadataTopic(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Parallel()
 	p := serveBrokers(t, startSim(t, sim.Options{Version: sim.Kafka38, Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled}))
 	awaitHeadline(t, p, "trouble", `-5 and -6 cannot be computed for Kafka 3.6 to 3.8: there is no topic __remote_log_metadata: .*?`)

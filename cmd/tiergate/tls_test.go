@@ -27,6 +27,7 @@ import (
 	"tiergate/loadtest/rig/sim"
 	"tiergate/test/kit/bounded"
 	"tiergate/test/kit/fixture"
+	"tiergate/test/kit/stand"
 )
 
 // secured is a simulated cluster with TLS, and the files of a test.
@@ -285,6 +286,7 @@ func TestHealthChecksAreNoFaults(t *testing.T) {
 // Each TLS fault between tiergate and brokers is one log line of the service client, and one of
 // each session.
 func TestBrokerSideTLSFaults(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Parallel()
 	ca := newAuthority(t, "ca")
 	past := time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"tiergate/cache/tiered"
+	"tiergate/test/kit/stand"
 	"tiergate/upstream/monitor/overdue"
 )
 
@@ -259,6 +260,7 @@ func randomScene(seed uint64) scene {
 var leaderSeeds, firstSeed = flag.Uint64("leaders", 150, "how many random leaders to play"), flag.Uint64("first", 0, "the seed of the first one")
 
 func TestRandomLeaders(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	demands := map[string]int{}
 	for seed := *firstSeed; seed < *firstSeed+*leaderSeeds; seed++ {
 		o := &oracle{scene: randomScene(seed), demands: demands}

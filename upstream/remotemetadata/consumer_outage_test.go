@@ -61,6 +61,7 @@ func TestEndsDialADeadLeaderOnce(t *testing.T) {
 
 // Reading a large topic again would take much longer than the brokers' refusal.
 func TestTieredOffsetsAreKeptWhileLoginsAreRefused(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Parallel()
 	m := newMetadataLog(t, withTopic(), kfake.EnableSASL(), kfake.Superuser("SCRAM-SHA-256", "tiergate", "secret"))
 	var refusing atomic.Bool

@@ -215,6 +215,7 @@ func allFacts(yield func(cluster, Facts) bool) {
 }
 
 func TestEveryDecision(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	for c, f := range allFacts {
 		d := Decide(f)
 		own := c.disks[0]
