@@ -38,6 +38,8 @@ const (
 type history struct {
 	// why is the reason for which the replica was last left to copy.
 	why policy.Reason
+	// copying is set from when the replica is seen to copy what it could skip until it is seen in sync.
+	copying bool
 	// chosen is set from the decision for a skip until its result is known. expected is what that skip saves, in bytes.
 	chosen   bool
 	expected int64
@@ -140,6 +142,7 @@ func (h *history) copied(why policy.Reason) {
 	if h.why == "" || !nearEnd && (why != policy.Copying || wasUnknown) {
 		h.why = why
 	}
+	h.copying = h.copying || why == policy.Copying
 }
 
 // Choose implements replica.Mover.
@@ -216,16 +219,16 @@ func (m *mover) Choose(ctx context.Context, candidates []replica.Candidate) []re
 	return choices
 }
 
-// explainCopies records the reasons of the replicas that Kafka copies whatever the choice. If their facts come late,
+// explainCopies records a first reason for the replicas that Kafka copies whatever the choice. If their facts come late,
 // a short copy ends before Choose sees it again.
 func (m *mover) explainCopies(all []*policy.Facts) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, f := range all {
-		if !f.Downloads() {
+		if h := m.history(f.Partition); h.why == "" && !f.Downloads() {
 			seen := *f
 			seen.InSync = false // It ended below X when the lookup began.
-			m.history(f.Partition).copied(against(m.policy, &seen))
+			h.copied(against(m.policy, &seen))
 		}
 	}
 }
@@ -416,12 +419,17 @@ func (m *mover) wasRead(s *survey.Replica) {
 	m.forgetFirst()
 }
 
-// copying returns the replicas that Kafka copies although a skip would pay, among those that are behind.
-func (m *mover) copying(behind []placement.Assigned) (names []string) {
+// copying returns the replicas that Kafka copies although a skip would pay. One that has been in sync since then
+// has its records, also if it leaves the ISR again.
+func (m *mover) copying(replicas []placement.Assigned) (names []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, a := range behind {
-		if h := m.histories[a.Partition]; h != nil && h.why == policy.Copying {
+	for _, a := range replicas {
+		switch h := m.histories[a.Partition]; {
+		case h == nil:
+		case a.InSync:
+			h.copying = false
+		case h.copying && h.why == policy.Copying:
 			names = append(names, a.String())
 		}
 	}

@@ -201,3 +201,28 @@ func TestACopyGetsItsReasonFromALateLookup(t *testing.T) {
 		})
 	}
 }
+
+func TestAFailedLateLookupKeepsTheReason(t *testing.T) {
+	m, p := newMoves(t), lookup.Partition{Topic: "orders"}
+	m.history(p).why = policy.Unclean
+	m.explainCopies([]*policy.Facts{{Partition: p, Pending: 1000, LeaderEnd: 1100, LeaderBytes: placement.Unknown}})
+	if got := m.snapshot()[p].why; got != policy.Unclean {
+		t.Errorf("got the reason %q, want %q", got, policy.Unclean)
+	}
+}
+
+func TestAFinishedCopyGetsNoAdvice(t *testing.T) {
+	m := newMoves(t)
+	expect := func(when string, inSync bool, want ...string) {
+		t.Helper()
+		if got := m.copying([]placement.Assigned{{Topic: "orders", InSync: inSync}}); !slices.Equal(got, want) {
+			t.Errorf("%s: got %q, want %q", when, got, want)
+		}
+	}
+	for range 2 { // The broker loses its disk a second time.
+		m.Choose(t.Context(), []replica.Candidate{{Topic: "orders", Replica: 3, Pending: 1000, LeaderEnd: 1100}})
+		expect("during the copy", false, "orders-0")
+		expect("after the copy", true)
+		expect("after the broker has stopped", false)
+	}
+}

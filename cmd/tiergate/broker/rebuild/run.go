@@ -227,7 +227,7 @@ func (r *run) look(ctx context.Context) progress {
 		Node: r.broker.ID, Replicas: len(v.Replicas), InSync: len(v.Replicas) - len(behind), BrokerRuns: r.path.brokerRuns(),
 		ReceivedBytes: r.path.received(), BytesToGo: new(int64),
 	}
-	r.adviseOnCopies(r.mover.copying(behind))
+	r.adviseOnCopies(r.mover.copying(v.Replicas))
 	var stalled []string
 	now, histories := r.clock.now(), r.mover.snapshot()
 	for _, f := range policy.Gather(limited, r.cluster, v, behind) {
