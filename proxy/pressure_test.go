@@ -424,6 +424,9 @@ func TestEndlessTransferDoesNotStarveOthers(t *testing.T) {
 					moved.Add(int64(n))
 				}
 			})
+			// On a busy machine, all requests could be over before the reader first runs.
+			await(t, "the large transfer begins", func() bool { return moved.Load() > 0 })
+			before := moved.Load()
 			c := connect(t, s)
 			for id := range int32(100) {
 				mustWrite(t, c, request(3, 1, id))
@@ -431,9 +434,7 @@ func TestEndlessTransferDoesNotStarveOthers(t *testing.T) {
 					t.Fatalf("got %x, want %x", got, want)
 				}
 			}
-			if moved.Load() == 0 {
-				t.Fatal("the large transfer did not move at all")
-			}
+			await(t, "the large transfer goes on", func() bool { return moved.Load() > before })
 		})
 	}
 }
