@@ -11,10 +11,14 @@ import (
 	"tiergate/internal/output"
 )
 
-// adviseOnCopies prints once how replicas can skip that Kafka is copying. prepare needs KRaft, so it prints nothing unless
-// the broker's settings show that.
+// adviseOnCopies prints how replicas can skip that Kafka is copying. It does so again only after all such copies have ended.
+// prepare needs KRaft, so it prints nothing unless the broker's settings show that.
 func (r *run) adviseOnCopies(replicas []string) {
-	if len(replicas) == 0 || r.advised || strings.TrimSpace(r.broker.Properties["process.roles"]) == "" {
+	if len(replicas) == 0 {
+		r.advised = false
+		return
+	}
+	if r.advised || strings.TrimSpace(r.broker.Properties["process.roles"]) == "" {
 		return
 	}
 	r.advised = true

@@ -38,7 +38,7 @@ const (
 type history struct {
 	// why is the reason for which the replica was last left to copy.
 	why policy.Reason
-	// copying is set from when the replica is seen to copy what it could skip until it is seen in sync.
+	// copying is set from when a Fetch shows that the replica copies what it could skip until it is seen in sync.
 	copying bool
 	// chosen is set from the decision for a skip until its result is known. expected is what that skip saves, in bytes.
 	chosen   bool
@@ -134,15 +134,18 @@ func (m *mover) history(p lookup.Partition) *history {
 	return m.histories[p]
 }
 
+// littleToSkip reports whether a reason says only that a skip did not pay at that time.
+func littleToSkip(why policy.Reason) bool {
+	return why == policy.InSync || why == policy.NothingToSkip || why == policy.SmallSaving || why == policy.LargeLocalLog
+}
+
 // copied records why the replica is copied. Every copy is under way at some time, and near its end has too little left to
 // skip. So such a reason replaces only one that says nothing.
 func (h *history) copied(why policy.Reason) {
-	nearEnd := why == policy.InSync || why == policy.NothingToSkip || why == policy.SmallSaving || why == policy.LargeLocalLog
 	wasUnknown := h.why == policy.NoUploadKnown || h.why == policy.NotKnown
-	if h.why == "" || !nearEnd && (why != policy.Copying || wasUnknown) {
+	if h.why == "" || !littleToSkip(why) && (why != policy.Copying || wasUnknown) {
 		h.why = why
 	}
-	h.copying = h.copying || why == policy.Copying
 }
 
 // Choose implements replica.Mover.
@@ -194,6 +197,7 @@ func (m *mover) Choose(ctx context.Context, candidates []replica.Candidate) []re
 		case m.leaving:
 		case reasons[i] != "":
 			h.copied(reasons[i])
+			h.copying = h.copying || reasons[i] == policy.Copying
 		case late[f.Partition]:
 			// It ends below X, so it is not in sync. One that copies for a reason goes on with that.
 			if h.held || h.why == "" {
@@ -220,7 +224,7 @@ func (m *mover) Choose(ctx context.Context, candidates []replica.Candidate) []re
 }
 
 // explainCopies records a first reason for the replicas that Kafka copies whatever the choice. If their facts come late,
-// a short copy ends before Choose sees it again.
+// a short copy ends before Choose sees it again. So these facts are no ground for advice.
 func (m *mover) explainCopies(all []*policy.Facts) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -429,7 +433,7 @@ func (m *mover) copying(replicas []placement.Assigned) (names []string) {
 		case h == nil:
 		case a.InSync:
 			h.copying = false
-		case h.copying && h.why == policy.Copying:
+		case h.copying && (h.why == policy.Copying || littleToSkip(h.why)):
 			names = append(names, a.String())
 		}
 	}

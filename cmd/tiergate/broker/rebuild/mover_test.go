@@ -198,6 +198,9 @@ func TestACopyGetsItsReasonFromALateLookup(t *testing.T) {
 			if got := m.snapshot()[lookup.Partition{Topic: "orders"}].why; got != want {
 				t.Errorf("got the reason %q, want %q", got, want)
 			}
+			if got := m.copying([]placement.Assigned{{Topic: "orders"}}); got != nil { // The run's view is older than the lookup.
+				t.Errorf("got advice for %q", got)
+			}
 		})
 	}
 }

@@ -228,6 +228,7 @@ func (r *run) look(ctx context.Context) progress {
 		ReceivedBytes: r.path.received(), BytesToGo: new(int64),
 	}
 	r.adviseOnCopies(r.mover.copying(v.Replicas))
+	r.display.flush() // A copy can end during the lookups that follow.
 	var stalled []string
 	now, histories := r.clock.now(), r.mover.snapshot()
 	for _, f := range policy.Gather(limited, r.cluster, v, behind) {
