@@ -4,8 +4,11 @@
 package rebuild
 
 import (
+	"context"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"tiergate/cmd/tiergate/broker/placement"
 	"tiergate/cmd/tiergate/broker/policy"
@@ -37,5 +40,30 @@ func TestAdviceAfterAnEarlierReason(t *testing.T) {
 		if got := m.copying([]placement.Assigned{{Topic: "orders"}}); len(got) != want {
 			t.Errorf("after %q: got advice for %q, want it for %d", before, got, want)
 		}
+		if why := m.history(lookup.Partition{Topic: "orders"}).why; want > 0 && why != policy.Copying {
+			t.Errorf("after %q: the reason %q contradicts the advice", before, why)
+		}
 	}
+}
+
+// On a slow link, the facts come late for every Fetch, and are too old for the next.
+func TestALongCopyGetsAdviceFromLateLookups(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		facts := &factSource{patience: factsPatience, known: map[lookup.Partition]*knownFacts{}, lookUp: func(_ context.Context, all []*policy.Facts) {
+			time.Sleep(2 * factsPatience)
+			all[0].Config = placement.TopicConfig{Tiered: true}
+			all[0].LeaderBytes = 1000 * mib
+		}}
+		m := newMover(policy.Policy{}, 3, facts, func(string) {}, time.Now)
+		for range 2 { // What was known of one copy says nothing about the next.
+			for fetch, want := range []int{0, 1} {
+				m.Choose(t.Context(), []replica.Candidate{{Topic: "orders", Replica: 3, Pending: 1000, LeaderEnd: 1100}})
+				time.Sleep(2 * factsTTL)
+				if got := m.copying([]placement.Assigned{{Topic: "orders"}}); len(got) != want {
+					t.Errorf("after Fetch %d: got advice for %q, want it for %d", fetch, got, want)
+				}
+			}
+			m.copying([]placement.Assigned{{Topic: "orders", InSync: true}})
+		}
+	})
 }

@@ -40,6 +40,8 @@ type history struct {
 	why policy.Reason
 	// copying is set from when a Fetch shows that the replica copies what it could skip until it is seen in sync.
 	copying bool
+	// skipWouldPay is what the last lookup found of a copy. It stands in for the facts of a later Fetch, if those come late.
+	skipWouldPay bool
 	// chosen is set from the decision for a skip until its result is known. expected is what that skip saves, in bytes.
 	chosen   bool
 	expected int64
@@ -140,10 +142,10 @@ func littleToSkip(why policy.Reason) bool {
 }
 
 // copied records why the replica is copied. Every copy is under way at some time, and near its end has too little left to
-// skip. So such a reason replaces only one that says nothing.
+// skip. So such a reason replaces only one that says less.
 func (h *history) copied(why policy.Reason) {
-	wasUnknown := h.why == policy.NoUploadKnown || h.why == policy.NotKnown
-	if h.why == "" || !littleToSkip(why) && (why != policy.Copying || wasUnknown) {
+	saysLittle := h.why == policy.NoUploadKnown || h.why == policy.NotKnown || littleToSkip(h.why)
+	if h.why == "" || !littleToSkip(why) && (why != policy.Copying || saysLittle) {
 		h.why = why
 	}
 }
@@ -199,6 +201,10 @@ func (m *mover) Choose(ctx context.Context, candidates []replica.Candidate) []re
 			h.copied(reasons[i])
 			h.copying = h.copying || reasons[i] == policy.Copying
 		case late[f.Partition]:
+			if h.skipWouldPay {
+				h.copied(policy.Copying)
+				h.copying = true
+			}
 			// It ends below X, so it is not in sync. One that copies for a reason goes on with that.
 			if h.held || h.why == "" {
 				choices[i] = replica.Wait
@@ -224,15 +230,17 @@ func (m *mover) Choose(ctx context.Context, candidates []replica.Candidate) []re
 }
 
 // explainCopies records a first reason for the replicas that Kafka copies whatever the choice. If their facts come late,
-// a short copy ends before Choose sees it again. So these facts are no ground for advice.
+// a short copy ends before Choose sees it again. So these facts lead to advice only if another Fetch follows.
 func (m *mover) explainCopies(all []*policy.Facts) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, f := range all {
-		if h := m.history(f.Partition); h.why == "" && !f.Downloads() {
-			seen := *f
-			seen.InSync = false // It ended below X when the lookup began.
-			h.copied(against(m.policy, &seen))
+		seen := *f
+		seen.InSync = false // It ended below X when the lookup began.
+		h, why := m.history(f.Partition), against(m.policy, &seen)
+		h.skipWouldPay = why == policy.Copying
+		if h.why == "" && !f.Downloads() {
+			h.copied(why)
 		}
 	}
 }
@@ -433,7 +441,8 @@ func (m *mover) copying(replicas []placement.Assigned) (names []string) {
 		case h == nil:
 		case a.InSync:
 			h.copying = false
-		case h.copying && (h.why == policy.Copying || littleToSkip(h.why)):
+			h.skipWouldPay = false
+		case h.copying && h.why == policy.Copying:
 			names = append(names, a.String())
 		}
 	}
