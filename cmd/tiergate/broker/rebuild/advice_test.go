@@ -50,7 +50,7 @@ func TestAdviceAfterAnEarlierReason(t *testing.T) {
 func TestALongCopyGetsAdviceFromLateLookups(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		facts := &factSource{patience: factsPatience, known: map[lookup.Partition]*knownFacts{}, lookUp: func(_ context.Context, all []*policy.Facts) {
-			time.Sleep(2 * factsPatience)
+			synctest.Sleep(2 * factsPatience)
 			all[0].Config = placement.TopicConfig{Tiered: true}
 			all[0].LeaderBytes = 1000 * mib
 		}}
@@ -58,7 +58,7 @@ func TestALongCopyGetsAdviceFromLateLookups(t *testing.T) {
 		for range 2 { // What was known of one copy says nothing about the next.
 			for fetch, want := range []int{0, 1} {
 				m.Choose(t.Context(), []replica.Candidate{{Topic: "orders", Replica: 3, Pending: 1000, LeaderEnd: 1100}})
-				time.Sleep(2 * factsTTL)
+				synctest.Sleep(2 * factsTTL)
 				if got := m.copying([]placement.Assigned{{Topic: "orders"}}); len(got) != want {
 					t.Errorf("after Fetch %d: got advice for %q, want it for %d", fetch, got, want)
 				}
