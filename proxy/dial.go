@@ -18,7 +18,7 @@ import (
 )
 
 // Dial opens the broker side of a session. It is called concurrently, off the loops, and may block
-// until ctx ends. The connection must be a *net.TCPConn, or embed one: the proxy takes its
+// until ctx ends. The connection must have SyscallConn and SetLinger of a *net.TCPConn: the proxy takes its
 // descriptor over. It may be a NamedConn and a NodeConn. An error may have a ShortageError and a
 // ReportedError in its tree.
 type Dial func(ctx context.Context) (net.Conn, error)

@@ -100,16 +100,18 @@ func TestCapabilitiesOfAnAddressWithoutMetadata(t *testing.T) {
 }
 
 func TestCapabilitiesOfAClusterThatIsDown(t *testing.T) {
-	one, two := refusing(t), refusing(t)
-	c := newTestCluster(t, Options{BootstrapServers: []string{one, two}}, time.Now)
-	rows := c.Capabilities(testContext(t))
-	for i := range rows { // the lookup before may have left a memory of the failure
-		text, _, _ := strings.Cut(rows[i].Err.Error(), " (not retried")
-		rows[i].Err = fmt.Errorf("%s", text)
-	}
-	wantRows(t, rows,
-		"-1 "+one+" err="+one+": connect: connection refused lo=-1 epoch=-1 remote=unavailable/<nil> release=",
-		"-1 "+two+" err="+two+": connect: connection refused lo=-1 epoch=-1 remote=unavailable/<nil> release=")
+	inBubble(t, func(t *testing.T, n *network) {
+		one, two := refusing(t), refusing(t)
+		c := newTestCluster(t, n.options(Options{BootstrapServers: []string{one, two}}), time.Now)
+		rows := c.Capabilities(testContext(t))
+		for i := range rows { // the lookup before may have left a memory of the failure
+			text, _, _ := strings.Cut(rows[i].Err.Error(), " (not retried")
+			rows[i].Err = fmt.Errorf("%s", text)
+		}
+		wantRows(t, rows,
+			"-1 "+one+" err="+one+": connect: connection refused lo=-1 epoch=-1 remote=unavailable/<nil> release=",
+			"-1 "+two+" err="+two+": connect: connection refused lo=-1 epoch=-1 remote=unavailable/<nil> release=")
+	})
 }
 
 func TestBootstrapServers(t *testing.T) {

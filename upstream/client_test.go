@@ -31,32 +31,33 @@ func leadsTo(broker *atomic.Pointer[string]) Own {
 // After all brokers have moved, the second request for a broker list finds them. A kgo.Client
 // would try all 60 former addresses first.
 func TestAllBrokersMove(t *testing.T) {
-	t.Parallel()
-	from, to := newKafka(t, kfake.NumBrokers(60)), newKafka(t)
-	to.tiered("orders")
-	was, is := from.ListenAddrs()[0], to.ListenAddrs()[0]
-	var broker atomic.Pointer[string]
-	broker.Store(&was)
-	clock := newClock()
-	c := newTestCluster(t, Options{BootstrapServers: []string{balancer}, Own: leadsTo(&broker)}, clock.now)
-	if err := c.BrokerList(testContext(t)); err != nil {
-		t.Fatal(err)
-	}
-	from.Close()
-	broker.Store(&is)
-	clock.pass(minRefresh)
-	// The first request usually fails, but one of its retries may reach the bootstrap server.
-	err := c.BrokerList(testContext(t))
-	if err == nil && !slices.ContainsFunc(c.Nodes(), func(n codec.Node) bool { return n.Address() == is }) {
-		t.Errorf("a broker list from brokers that are down: %v", c.Nodes())
-	}
-	clock.pass(minRefresh)
-	if err := c.BrokerList(testContext(t)); err != nil {
-		t.Fatal(err)
-	}
-	if got := c.Storage.ResolveRemoteStorage(testContext(t), []string{"orders"}); got["orders"] != codec.RemoteStorageEnabled {
-		t.Errorf("statuses %v, want orders tiered", got)
-	}
+	inBubble(t, func(t *testing.T, n *network) {
+		from, to := n.kafka(kfake.NumBrokers(60)), n.kafka()
+		to.tiered("orders")
+		was, is := from.ListenAddrs()[0], to.ListenAddrs()[0]
+		var broker atomic.Pointer[string]
+		broker.Store(&was)
+		clock := newClock()
+		c := newTestCluster(t, n.options(Options{BootstrapServers: []string{balancer}, Own: leadsTo(&broker)}), clock.now)
+		if err := c.BrokerList(testContext(t)); err != nil {
+			t.Fatal(err)
+		}
+		from.Close()
+		broker.Store(&is)
+		clock.pass(minRefresh)
+		// The first request usually fails, but one of its retries may reach the bootstrap server.
+		err := c.BrokerList(testContext(t))
+		if err == nil && !slices.ContainsFunc(c.Nodes(), func(node codec.Node) bool { return node.Address() == is }) {
+			t.Errorf("a broker list from brokers that are down: %v", c.Nodes())
+		}
+		clock.pass(minRefresh)
+		if err := c.BrokerList(testContext(t)); err != nil {
+			t.Fatal(err)
+		}
+		if got := c.Storage.ResolveRemoteStorage(testContext(t), []string{"orders"}); got["orders"] != codec.RemoteStorageEnabled {
+			t.Errorf("statuses %v, want orders tiered", got)
+		}
+	})
 }
 
 // A request in progress is sent again when its client is replaced.

@@ -52,28 +52,29 @@ func TestNewRefusesMetricsTwice(t *testing.T) {
 }
 
 func TestClusterThatIsDownAndComesUp(t *testing.T) {
-	t.Parallel()
-	address := refusing(t)
-	_, digits, _ := net.SplitHostPort(address)
-	port, _ := strconv.Atoi(digits)
-	log := &logged{}
-	c := newTestCluster(t, Options{BootstrapServers: []string{address}, MetadataRefresh: 50 * time.Millisecond, Logger: log.logger()}, time.Now)
-	wantText(t, c.Ready(), "no broker was reached yet")
-	c.Start(testContext(t))
-	eventually(t, "a reason for not being ready", func() bool { return len(log.lines("no broker list")) == 1 })
-	wantText(t, c.Ready(), "no broker was reached yet: no broker list: "+address+": connect: connection refused")
+	inBubble(t, func(t *testing.T, n *network) {
+		address := refusing(t)
+		_, digits, _ := net.SplitHostPort(address)
+		port, _ := strconv.Atoi(digits)
+		log := &logged{}
+		c := newTestCluster(t, n.options(Options{BootstrapServers: []string{address}, MetadataRefresh: 50 * time.Millisecond, Logger: log.logger()}), time.Now)
+		wantText(t, c.Ready(), "no broker was reached yet")
+		c.Start(testContext(t))
+		eventually(t, "a reason for not being ready", func() bool { return len(log.lines("no broker list")) == 1 })
+		wantText(t, c.Ready(), "no broker was reached yet: no broker list: "+address+": connect: connection refused")
 
-	k := newKafka(t, kfake.NumBrokers(1), kfake.Ports(port))
-	eventually(t, "ready with a node", func() bool { return c.Ready() == nil && len(c.Nodes()) == 1 })
-	eventually(t, "a line that says which brokers there are", func() bool { return len(log.lines("0="+address)) == 1 })
+		k := n.kafka(kfake.NumBrokers(1), kfake.Ports(port))
+		eventually(t, "ready with a node", func() bool { return c.Ready() == nil && len(c.Nodes()) == 1 })
+		eventually(t, "a line that says which brokers there are", func() bool { return len(log.lines("0="+address)) == 1 })
 
-	k.Close()
-	eventually(t, "not ready, and a second line about it", func() bool {
-		return c.Ready() != nil && len(log.lines("level=WARN")) == 2
+		k.Close()
+		eventually(t, "not ready, and a second line about it", func() bool {
+			return c.Ready() != nil && len(log.lines("level=WARN")) == 2
+		})
+		if lines := len(log.lines("level=")); lines != 3 {
+			t.Fatalf("%d lines, want 3: down, up, down\n%s", lines, log.buf.String())
+		}
 	})
-	if n := len(log.lines("level=")); n != 3 {
-		t.Fatalf("%d lines, want 3: down, up, down\n%s", n, log.buf.String())
-	}
 }
 
 func TestReadyForTwoRefreshIntervals(t *testing.T) {
@@ -93,20 +94,22 @@ func TestReadyForTwoRefreshIntervals(t *testing.T) {
 }
 
 func TestStartKeepsTheNodeMap(t *testing.T) {
-	k := newKafka(t)
-	c := newTestCluster(t, Options{BootstrapServers: k.ListenAddrs(), MetadataRefresh: 20 * time.Millisecond}, time.Now)
-	c.Start(testContext(t))
-	c.Start(testContext(t)) // counts for nothing
-	eventually(t, "three nodes", func() bool { return len(c.Nodes()) == 3 })
-	for i, node := range c.Nodes() {
-		if node.NodeID != int32(i) || node.Address() != k.ListenAddrs()[i] {
-			t.Fatalf("nodes %v, want 0, 1, 2 at %v", c.Nodes(), k.ListenAddrs())
+	inBubble(t, func(t *testing.T, n *network) {
+		k := n.kafka()
+		c := newTestCluster(t, n.options(Options{BootstrapServers: k.ListenAddrs(), MetadataRefresh: 20 * time.Millisecond}), time.Now)
+		c.Start(testContext(t))
+		c.Start(testContext(t)) // counts for nothing
+		eventually(t, "three nodes", func() bool { return len(c.Nodes()) == 3 })
+		for i, node := range c.Nodes() {
+			if node.NodeID != int32(i) || node.Address() != k.ListenAddrs()[i] {
+				t.Fatalf("nodes %v, want 0, 1, 2 at %v", c.Nodes(), k.ListenAddrs())
+			}
 		}
-	}
-	if _, _, err := k.AddNode(3, 0); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "four nodes", func() bool { return len(c.Nodes()) == 4 })
+		if _, _, err := k.AddNode(3, 0); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "four nodes", func() bool { return len(c.Nodes()) == 4 })
+	})
 }
 
 func TestCloseTwice(t *testing.T) {

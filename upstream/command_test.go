@@ -93,24 +93,25 @@ func TestSlowRequestOfACommandIsNoSilence(t *testing.T) {
 
 // The next round of --watch must not be refused for a timeout that is long past.
 func TestCommandNoticesThatABrokerIsBack(t *testing.T) {
-	t.Parallel()
-	var hung atomic.Bool
-	var accepted atomic.Int32
-	var first sync.Once
-	hung.Store(true)
-	servers := newKafka(t, kfake.NumBrokers(2), kfake.ListenFn(func(network, address string) (net.Listener, error) {
-		l, err := reserved.Listener(t)(network, address)
-		first.Do(func() { l = counting{hanging{l, &hung}, &accepted} })
-		return l, err
-	})).ListenAddrs()
-	c := newCommandClient(t, Options{BootstrapServers: servers}, 4*time.Second)
-	if _, err := c.SeedBrokers()[0].Request(testContext(t), lookup.BrokersRequest()); err == nil || !isSilent(c, servers[0]) {
-		t.Fatalf("the error is %v, want a timeout that counts as silence", err)
-	}
-	before := accepted.Load()
-	eventually(t, "a second probe", func() bool { return accepted.Load() >= before+2 })
-	hung.Store(false)
-	eventually(t, "the end of the silence", func() bool { return !isSilent(c, servers[0]) })
+	inBubble(t, func(t *testing.T, n *network) {
+		var hung atomic.Bool
+		var accepted atomic.Int32
+		var first sync.Once
+		hung.Store(true)
+		servers := n.kafka(kfake.NumBrokers(2), kfake.ListenFn(func(protocol, address string) (net.Listener, error) {
+			l, err := n.listen(protocol, address)
+			first.Do(func() { l = counting{hanging{l, &hung}, &accepted} })
+			return l, err
+		})).ListenAddrs()
+		c := newCommandClient(t, n.options(Options{BootstrapServers: servers}), 4*time.Second)
+		if _, err := c.SeedBrokers()[0].Request(testContext(t), lookup.BrokersRequest()); err == nil || !isSilent(c, servers[0]) {
+			t.Fatalf("the error is %v, want a timeout that counts as silence", err)
+		}
+		before := accepted.Load()
+		eventually(t, "a second probe", func() bool { return accepted.Load() >= before+2 })
+		hung.Store(false)
+		eventually(t, "the end of the silence", func() bool { return !isSilent(c, servers[0]) })
+	})
 }
 
 // counting is a listener that counts its connections.
@@ -126,18 +127,20 @@ func (l counting) Accept() (net.Conn, error) {
 
 // Another cluster id is accepted only if the bootstrap servers that respond agree on it.
 func TestServersOfTwoClusters(t *testing.T) {
-	one := newKafka(t, kfake.NumBrokers(1), kfake.ClusterID("one")).ListenAddrs()[0]
-	two := newKafka(t, kfake.NumBrokers(1), kfake.ClusterID("two")).ListenAddrs()[0]
-	down := reserved.Address(t)
-	for _, test := range []struct {
-		servers []string
-		want    bool
-	}{{[]string{two}, true}, {[]string{one}, false}, {[]string{two, one}, false}, {[]string{down, two}, true}, {[]string{down}, false}} {
-		c := newCommandClient(t, Options{BootstrapServers: test.servers}, time.Hour)
-		if got := c.serversBelongTo(t.Context(), "two"); got != test.want {
-			t.Errorf("servers %v: got %t, want %t", test.servers, got, test.want)
+	inBubble(t, func(t *testing.T, n *network) {
+		one := n.kafka(kfake.NumBrokers(1), kfake.ClusterID("one")).ListenAddrs()[0]
+		two := n.kafka(kfake.NumBrokers(1), kfake.ClusterID("two")).ListenAddrs()[0]
+		down := reserved.Address(t)
+		for _, test := range []struct {
+			servers []string
+			want    bool
+		}{{[]string{two}, true}, {[]string{one}, false}, {[]string{two, one}, false}, {[]string{down, two}, true}, {[]string{down}, false}} {
+			c := newCommandClient(t, n.options(Options{BootstrapServers: test.servers}), time.Hour)
+			if got := c.serversBelongTo(t.Context(), "two"); got != test.want {
+				t.Errorf("servers %v: got %t, want %t", test.servers, got, test.want)
+			}
 		}
-	}
+	})
 }
 
 // kgo needs a failed dial without its cause, and the command needs the cause.

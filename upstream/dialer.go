@@ -101,15 +101,24 @@ func (d *dialer) dialResolved(ctx context.Context, way route, own Own) (net.Conn
 		}
 		return conn, err
 	}
-	// Package net sets TCP_NODELAY by default.
-	tcpDialer := net.Dialer{Control: d.opts.Control, Timeout: d.opts.DialTimeout, KeepAliveConfig: tcp.KeepAlive()}
-	conn, err := tcpDialer.DialTCP(ctx, "tcp", netip.AddrPort{}, way.at)
+	conn, err := d.opts.dial(ctx, way.at)
 	if err != nil {
 		return nil, err
 	}
 	d.health.update(way, func(h *health, now time.Time) { h.accepted = now })
 	host, _, _ := net.SplitHostPort(way.address) // It has been resolved.
-	return &brokerConn{TCPConn: conn, serverName: host, route: way}, nil
+	return &brokerConn{socket: conn, serverName: host, route: way}, nil
+}
+
+// dialTCP is the default of Options.dial.
+func (o Options) dialTCP(ctx context.Context, at netip.AddrPort) (socket, error) {
+	// Package net sets TCP_NODELAY by default.
+	dialer := net.Dialer{Control: o.Control, Timeout: o.DialTimeout, KeepAliveConfig: tcp.KeepAlive()}
+	conn, err := dialer.DialTCP(ctx, "tcp", netip.AddrPort{}, at)
+	if err != nil {
+		return nil, err
+	}
+	return conn, nil
 }
 
 // resolve returns where an address leads, by Options.ConnectTo and Options.LookupHost.

@@ -83,6 +83,8 @@ type Options struct {
 	// Now is the clock. Default: time.Now.
 	Now func() time.Time
 
+	// dial connects to one resolved address. Tests replace it with a network in memory.
+	dial func(ctx context.Context, at netip.AddrPort) (socket, error)
 	// logins is shared by the cluster's clients and its dialer. withDefaults sets it.
 	logins *logins
 }
@@ -140,6 +142,9 @@ func (o Options) withDefaults() (Options, error) {
 	}
 	if o.Now == nil {
 		o.Now = time.Now
+	}
+	if o.dial == nil {
+		o.dial = o.dialTCP
 	}
 	o.BootstrapServers = slices.Clone(o.BootstrapServers)
 	o.logins = new(logins)

@@ -335,27 +335,28 @@ func TestLastKnownStatus(t *testing.T) {
 // A broker that hangs does not hold -6 for topics with a last known status; others wait
 // for it.
 func TestHungBrokerDoesNotHoldKnownTopics(t *testing.T) {
-	t.Parallel()
-	k := newKafka(t)
-	k.system("true", "true", "true")
-	k.tiered("known", "new")
-	clock := newClock()
-	c := newTestCluster(t, Options{BootstrapServers: k.ListenAddrs()}, clock.now)
-	wantResolved(t, c, "known", enabled)
-	<-k.arrived
-	clock.pass(time.Second)
-	hold := make(chan struct{})
-	k.mu.Lock()
-	k.hold = hold
-	k.mu.Unlock()
-	wantResolved(t, c, "known", enabled)
-	<-k.arrived // it was requested, and has no response yet
-	got := make(chan statuses, 1)
-	ctx := testContext(t)
-	go func() { got <- c.Storage.ResolveRemoteStorage(ctx, []string{"known", "new"}) }()
-	eventually(t, "what is left of the wait", func() bool { return c.Storage.statuses.Counts().Joined == 2 })
-	close(hold)
-	wantStatuses(t, <-got, statuses{"known": enabled, "new": enabled})
+	inBubble(t, func(t *testing.T, n *network) {
+		k := n.kafka()
+		k.system("true", "true", "true")
+		k.tiered("known", "new")
+		clock := newClock()
+		c := newTestCluster(t, n.options(Options{BootstrapServers: k.ListenAddrs()}), clock.now)
+		wantResolved(t, c, "known", enabled)
+		<-k.arrived
+		clock.pass(time.Second)
+		hold := make(chan struct{})
+		k.mu.Lock()
+		k.hold = hold
+		k.mu.Unlock()
+		wantResolved(t, c, "known", enabled)
+		<-k.arrived // it was requested, and has no response yet
+		got := make(chan statuses, 1)
+		ctx := testContext(t)
+		go func() { got <- c.Storage.ResolveRemoteStorage(ctx, []string{"known", "new"}) }()
+		eventually(t, "what is left of the wait", func() bool { return c.Storage.statuses.Counts().Joined == 2 })
+		close(hold)
+		wantStatuses(t, <-got, statuses{"known": enabled, "new": enabled})
+	})
 }
 
 func TestConcurrentCallersShareOneRequest(t *testing.T) {

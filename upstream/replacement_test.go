@@ -6,7 +6,6 @@ package upstream
 import (
 	"context"
 	"errors"
-	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -24,8 +23,9 @@ import (
 // places are the addresses a to f, at which simulated clusters come and go.
 type places struct {
 	*Cluster
-	t     *testing.T
-	ports []int
+	t       *testing.T
+	network *network
+	ports   []int
 	// secured are the options of every cluster.
 	secured []kfake.Opt
 	clock   *clock
@@ -38,12 +38,16 @@ type placed struct {
 	listedBrokers
 }
 
-func newPlaces(t *testing.T, secured ...kfake.Opt) *places {
+// withPlaces runs a test under synctest.
+func withPlaces(t *testing.T, test func(*testing.T, *places)) {
+	// The process remembers refused logins by the bootstrap servers, so no two tests may share those.
 	ports, err := rig.FreePorts(6)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &places{t: t, ports: ports, secured: secured, clock: newClock()}
+	inBubble(t, func(t *testing.T, n *network) {
+		test(t, &places{t: t, network: n, ports: ports, clock: newClock()})
+	})
 }
 
 func needsLogin(password string) []kfake.Opt {
@@ -52,8 +56,13 @@ func needsLogin(password string) []kfake.Opt {
 
 // withAndWithoutLogin runs a test with brokers that give tiergate their cluster id, and with ones that only give it to sessions.
 func withAndWithoutLogin(t *testing.T, test func(*testing.T, *places)) {
-	t.Run("open brokers", func(t *testing.T) { test(t, newPlaces(t)) })
-	t.Run("no login", func(t *testing.T) { test(t, newPlaces(t, needsLogin("secret")...)) })
+	t.Run("open brokers", func(t *testing.T) { withPlaces(t, test) })
+	t.Run("no login", func(t *testing.T) {
+		withPlaces(t, func(t *testing.T, p *places) {
+			p.secured = needsLogin("secret")
+			test(t, p)
+		})
+	})
 }
 
 func (p *places) addresses(letters string) (addresses []string) {
@@ -73,13 +82,13 @@ func (p *places) launch(id, letters string) placed {
 		list.nodes = append(list.nodes, node)
 	}
 	opts := []kfake.Opt{kfake.NumBrokers(len(ports)), kfake.Ports(ports...), kfake.ClusterID(id), kfake.MaxVersions(kversion.V4_1_0())}
-	return placed{newKafka(p.t, slices.Concat(p.secured, opts)...), list}
+	return placed{p.network.kafka(slices.Concat(p.secured, opts)...), list}
 }
 
 // serve makes the Cluster, whose first session reaches first.
 func (p *places) serve(first placed, opts Options) {
 	opts.Logger = p.log.logger()
-	p.Cluster = newTestCluster(p.t, opts, p.clock.now)
+	p.Cluster = newTestCluster(p.t, p.network.options(opts), p.clock.now)
 	p.ObserveBrokers(first.clusterID, first.nodes)
 	if err := p.BrokerList(testContext(p.t)); err != nil && !IsLoginError(err) {
 		p.t.Fatal(err)
@@ -87,7 +96,7 @@ func (p *places) serve(first placed, opts Options) {
 }
 
 func (p *places) reload(servers string) {
-	next := newTestCluster(p.t, Options{BootstrapServers: p.addresses(servers), Logger: p.log.logger()}, p.clock.now)
+	next := newTestCluster(p.t, p.network.options(Options{BootstrapServers: p.addresses(servers), Logger: p.log.logger()}), p.clock.now)
 	next.Inherit(p.Cluster)
 	p.Close()
 	p.Cluster = next
@@ -194,14 +203,15 @@ func TestOneRunningBrokerKeepsItsCluster(t *testing.T) {
 }
 
 func TestServersOfTwoOtherClustersProveNothing(t *testing.T) {
-	p := newPlaces(t)
-	first := p.launch("first", "a")
-	p.serve(first, Options{BootstrapServers: p.addresses("a")})
-	p.reload("ef")
-	first.Close()
-	p.launch("third", "e")
-	p.sessionsReach(p.launch("second", "f"))
-	p.wantServed(first)
+	withPlaces(t, func(t *testing.T, p *places) {
+		first := p.launch("first", "a")
+		p.serve(first, Options{BootstrapServers: p.addresses("a")})
+		p.reload("ef")
+		first.Close()
+		p.launch("third", "e")
+		p.sessionsReach(p.launch("second", "f"))
+		p.wantServed(first)
+	})
 }
 
 // The only bootstrap server is a name. Its records lead to the places in turn.
@@ -217,36 +227,37 @@ func TestEachRecordOfANameCounts(t *testing.T) {
 		"most of the records are gone": {[]string{"127.0.0.2", "127.0.0.3", "127.0.0.4"}, "efa", false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := newPlaces(t)
-			var records []netip.Addr
-			for _, record := range c.records {
-				records = append(records, netip.MustParseAddr(record))
-			}
-			first, second := p.launch("first", "a"), p.launch("second", "ef")
-			p.serve(first, Options{
-				BootstrapServers: []string{"kafka.example.com:1"},
-				LookupHost:       func(context.Context, string) ([]netip.Addr, error) { return records, nil },
-				Own: func(at netip.AddrPort) (string, bool) {
-					if i := slices.Index(records, at.Addr()); i >= 0 {
-						return p.addresses(c.places)[i], true
-					}
-					return "", false
-				},
-			})
-			first.Close()
-			p.sessionsReach(second)
-			if c.followed {
-				p.wantServed(second)
-				return
-			}
+			withPlaces(t, func(t *testing.T, p *places) {
+				var records []netip.Addr
+				for _, record := range c.records {
+					records = append(records, netip.MustParseAddr(record))
+				}
+				first, second := p.launch("first", "a"), p.launch("second", "ef")
+				p.serve(first, Options{
+					BootstrapServers: []string{"kafka.example.com:1"},
+					LookupHost:       func(context.Context, string) ([]netip.Addr, error) { return records, nil },
+					Own: func(at netip.AddrPort) (string, bool) {
+						if i := slices.Index(records, at.Addr()); i >= 0 {
+							return p.addresses(c.places)[i], true
+						}
+						return "", false
+					},
+				})
+				first.Close()
+				p.sessionsReach(second)
+				if c.followed {
+					p.wantServed(second)
+					return
+				}
 
-			p.wantServed(first)
-			p.launch("first", "a")
-			eventually(t, "a broker list", func() bool {
-				p.clock.pass(minRefresh)
-				return p.BrokerList(testContext(t)) == nil
+				p.wantServed(first)
+				p.launch("first", "a")
+				eventually(t, "a broker list", func() bool {
+					p.clock.pass(minRefresh)
+					return p.BrokerList(testContext(t)) == nil
+				})
+				p.wantServed(first)
 			})
-			p.wantServed(first)
 		})
 	}
 }
@@ -254,13 +265,14 @@ func TestEachRecordOfANameCounts(t *testing.T) {
 // A load balancer without a broker accepts connections, and closes them.
 func TestDeadServerThatAcceptsConnections(t *testing.T) {
 	withAndWithoutLogin(t, func(t *testing.T, p *places) {
-		l, err := net.Listen("tcp", p.addresses("f")[0])
+		l, err := p.network.listen("tcp", p.addresses("f")[0])
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer l.Close()
 		go func() {
 			for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
+				_, _ = conn.Read(make([]byte, 1024)) // A kernel would take the first request, but a pipe has no buffer.
 				_ = conn.Close()
 			}
 		}()
@@ -275,18 +287,20 @@ func TestDeadServerThatAcceptsConnections(t *testing.T) {
 
 // A cluster that was created anew may not have tiergate's user yet.
 func TestNewClusterRefusesTheLogin(t *testing.T) {
-	p := newPlaces(t, needsLogin("secret")...)
-	first := p.launch("first", "a")
-	sasl := &login.SASL{Mechanism: login.Plain, Username: "user", Password: password("secret")}
-	p.serve(first, Options{BootstrapServers: p.addresses("af"), SASL: sasl})
-	if !p.nodes.hasList() {
-		t.Fatal("the first cluster refuses the login too")
-	}
-	first.Close()
-	p.secured = needsLogin("another")
-	second := p.launch("second", "a")
-	p.sessionsReach(second)
-	p.wantServed(second)
+	withPlaces(t, func(t *testing.T, p *places) {
+		p.secured = needsLogin("secret")
+		first := p.launch("first", "a")
+		sasl := &login.SASL{Mechanism: login.Plain, Username: "user", Password: password("secret")}
+		p.serve(first, Options{BootstrapServers: p.addresses("af"), SASL: sasl})
+		if !p.nodes.hasList() {
+			t.Fatal("the first cluster refuses the login too")
+		}
+		first.Close()
+		p.secured = needsLogin("another")
+		second := p.launch("second", "a")
+		p.sessionsReach(second)
+		p.wantServed(second)
+	})
 }
 
 // Too few addresses lead to a smaller cluster, until a reload removes the others. The way back has the same rule.
@@ -311,78 +325,82 @@ func TestReloadCompletesTheProof(t *testing.T) {
 
 // FindCoordinator, and Metadata before version 2, have no cluster id. In an outage they come from the outdated server.
 func TestOutageChangesNoAddress(t *testing.T) {
-	p := newPlaces(t)
-	first := p.launch("first", "a")
-	p.serve(first, Options{BootstrapServers: p.addresses("af")})
-	first.Close()
-	p.clock.pass(minRefresh)
-	if p.BrokerList(testContext(t)) == nil {
-		t.Fatal("a broker list from a broker that is down")
-	}
+	withPlaces(t, func(t *testing.T, p *places) {
+		first := p.launch("first", "a")
+		p.serve(first, Options{BootstrapServers: p.addresses("af")})
+		first.Close()
+		p.clock.pass(minRefresh)
+		if p.BrokerList(testContext(t)) == nil {
+			t.Fatal("a broker list from a broker that is down")
+		}
 
-	second := p.launch("second", "ef")
-	p.ObserveNodes(second.nodes[0])
-	if p.ObserveBrokers("", second.nodes) {
-		t.Error("the second cluster's list is passed on")
-	}
-	p.wantServed(first)
+		second := p.launch("second", "ef")
+		p.ObserveNodes(second.nodes[0])
+		if p.ObserveBrokers("", second.nodes) {
+			t.Error("the second cluster's list is passed on")
+		}
+		p.wantServed(first)
 
-	p.checkServers(testContext(t))
-	p.ObserveNodes(second.nodes[1]) // The first cluster has no node with this id.
-	p.wantServed(first)
+		p.checkServers(testContext(t))
+		p.ObserveNodes(second.nodes[1]) // The first cluster has no node with this id.
+		p.wantServed(first)
+	})
 }
 
 // kgo sends its requests to the brokers of the last Metadata response, whatever their cluster.
 func TestOwnRequestsStayAwayFromAnOutdatedServer(t *testing.T) {
-	p := newPlaces(t)
-	first, second := p.launch("first", "a"), p.launch("second", "f")
-	p.serve(first, Options{BootstrapServers: p.addresses("af")})
-	first.Close()
-	client, err := p.NewClient()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	misled, err := p.newServiceClient(p.addresses("f")...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	client.current.Swap(misled).Close()
-	if _, err := client.Request(testContext(t), kmsg.NewPtrMetadataRequest()); !errors.Is(err, errNotReplaced) {
-		t.Fatalf("got %v, want %v", err, errNotReplaced)
-	}
-	if _, err := lookup.Configs(testContext(t), client, kmsg.ConfigResourceTypeTopic, []string{"orders"}); err == nil {
-		t.Error("a response while the first cluster is down")
-	}
-	second.wantRequested(t)
+	withPlaces(t, func(t *testing.T, p *places) {
+		first, second := p.launch("first", "a"), p.launch("second", "f")
+		p.serve(first, Options{BootstrapServers: p.addresses("af")})
+		first.Close()
+		client, err := p.NewClient()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer client.Close()
+		misled, err := p.newServiceClient(p.addresses("f")...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		client.current.Swap(misled).Close()
+		if _, err := client.Request(testContext(t), kmsg.NewPtrMetadataRequest()); !errors.Is(err, errNotReplaced) {
+			t.Fatalf("got %v, want %v", err, errNotReplaced)
+		}
+		if _, err := lookup.Configs(testContext(t), client, kmsg.ConfigResourceTypeTopic, []string{"orders"}); err == nil {
+			t.Error("a response while the first cluster is down")
+		}
+		second.wantRequested(t)
+	})
 }
 
 // A client may write on its bootstrap connection without requesting Metadata.
 func TestNoSessionReachesAnIdentifiedServerDuringAnOutage(t *testing.T) {
-	p := newPlaces(t)
-	first, second := p.launch("first", "a"), p.launch("second", "f")
-	p.serve(first, Options{BootstrapServers: p.addresses("af")})
-	p.checkServers(testContext(t))
-	first.Close()
-	if conn, err := p.DialBootstrap(testContext(t)); err == nil {
-		t.Fatalf("a new session arrives at %s", conn.RemoteAddr())
-	}
+	withPlaces(t, func(t *testing.T, p *places) {
+		first, second := p.launch("first", "a"), p.launch("second", "f")
+		p.serve(first, Options{BootstrapServers: p.addresses("af")})
+		p.checkServers(testContext(t))
+		first.Close()
+		if conn, err := p.DialBootstrap(testContext(t)); err == nil {
+			t.Fatalf("a new session arrives at %s", conn.RemoteAddr())
+		}
 
-	// The first cluster returns at the outdated address.
-	second.Close()
-	p.launch("first", "f")
-	p.checkServers(testContext(t))
-	if got, _ := dialedBootstrap(t, p.Cluster); got != p.addresses("f")[0] {
-		t.Errorf("a new session arrives at %s, want the first cluster", got)
-	}
+		// The first cluster returns at the outdated address.
+		second.Close()
+		p.launch("first", "f")
+		p.checkServers(testContext(t))
+		if got, _ := dialedBootstrap(t, p.Cluster); got != p.addresses("f")[0] {
+			t.Errorf("a new session arrives at %s, want the first cluster", got)
+		}
+	})
 }
 
 func TestSuccessorChecksItsServers(t *testing.T) {
-	p := newPlaces(t)
-	first := p.launch("first", "a")
-	p.launch("second", "f")
-	c := newTestCluster(t, Options{BootstrapServers: p.addresses("af"), Logger: p.log.logger()}, p.clock.now)
-	c.Resume(Served{first.clusterID, first.nodes})
-	c.Start(t.Context())
-	eventually(t, "the outdated server to be avoided", func() bool { return c.identity.mayBeForeign(p.addresses("f")[0]) })
+	withPlaces(t, func(t *testing.T, p *places) {
+		first := p.launch("first", "a")
+		p.launch("second", "f")
+		c := newTestCluster(t, p.network.options(Options{BootstrapServers: p.addresses("af"), Logger: p.log.logger()}), p.clock.now)
+		c.Resume(Served{first.clusterID, first.nodes})
+		c.Start(t.Context())
+		eventually(t, "the outdated server to be avoided", func() bool { return c.identity.mayBeForeign(p.addresses("f")[0]) })
+	})
 }

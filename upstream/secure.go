@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"net"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"tiergate/internal/input/tlsgroup"
@@ -36,7 +37,7 @@ type Security struct {
 	Preamble []byte
 }
 
-// Conn is a dialed connection. It embeds a *net.TCPConn with TCP_NODELAY and keepalive on.
+// Conn is a dialed connection. It is a syscall.Conn of a TCP socket with TCP_NODELAY and keepalive on.
 type Conn interface {
 	net.Conn
 	// ServerName is the host that was dialed, as configured or as the broker advertises it.
@@ -48,8 +49,15 @@ type Conn interface {
 
 var _ Conn = (*brokerConn)(nil)
 
+// socket has the methods of a *net.TCPConn that the proxy needs.
+type socket interface {
+	net.Conn
+	syscall.Conn
+	SetLinger(seconds int) error
+}
+
 type brokerConn struct {
-	*net.TCPConn
+	socket
 	serverName string
 	route
 	// begun is set once a Kafka frame has arrived.

@@ -120,7 +120,6 @@ func TestDialedConnectionsHaveAName(t *testing.T) {
 		if refused := conn.(Conn).Refused(); refused != nil {
 			refused()
 		}
-		_ = conn.(interface{ CloseWrite() error }).CloseWrite()
 	}
 	conn, err := c.DialBootstrap(testContext(t))
 	f(conn, err, "kafka.invalid")

@@ -314,8 +314,8 @@ func connect(t *testing.T, conn net.Conn, err error) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, ok := conn.(interface{ SetNoDelay(bool) error }); !ok {
-		t.Fatalf("dial returned a %T, want one that embeds a *net.TCPConn", conn)
+	if _, ok := conn.(socket); !ok {
+		t.Fatalf("dial returned a %T, want one whose descriptor the proxy can take", conn)
 	}
 	_ = conn.Close()
 }
