@@ -17,7 +17,7 @@ import (
 )
 
 // classArchive is Java's archive of the classes that a broker loads ("class data sharing"). It saves
-// about a third of the CPU time of a start. The first cluster of a version lists those classes,
+// almost half of the CPU time of a start. The first cluster of a version lists those classes,
 // and a later one builds the archive.
 //
 // The value is the path of the archive's files without their extensions. It is empty if no archive is possible.
@@ -120,7 +120,10 @@ func (a classArchive) prepare(ctx context.Context, classPath string, nodes int) 
 		return nil // another process built it while this one waited
 	}
 	return publish(a.file(), func(tmp string) error {
+		// Java 25 stores the classes linked, as in its AOT cache (JEP 483), and Java 17 ignores that option.
+		// -XX:AOTCacheOutput would save no more, and needs a broker that ends cleanly.
 		out, err := exec.CommandContext(ctx, "java", "-Xshare:dump", "-XX:+UseSerialGC", "-Xmx512m",
+			"-XX:+IgnoreUnrecognizedVMOptions", "-XX:+AOTClassLinking",
 			"-XX:SharedClassListFile="+a.list(), "-XX:SharedArchiveFile="+tmp, "-cp", classPath).CombinedOutput()
 		if err != nil {
 			return fmt.Errorf("java -Xshare:dump: %w\n%s", err, tail(out, 1024))
