@@ -1,7 +1,7 @@
 # SPDX-FileCopyrightText: the tiergate authors
 # SPDX-License-Identifier: Apache-2.0
 
-# `make` alone lists the everyday targets. The others are in mk/, and `make help-all` lists those that a contributor needs.
+# `make` alone lists the everyday targets. The others are in mk/, and `make help-all` adds the long tests and releases.
 
 export GO ?= go
 # Without cgo the binary is static, and builds and tests share what they compile.
@@ -24,12 +24,10 @@ export TIERGATE_TEST_BROKERS := 1
 # The property tests draw the same cases in every run. `make seeds` draws new ones.
 export RAPID_SEED ?= 1
 
-# Each test names its tier: quick, ci, release or night. $(call tier,T) selects the tier T, unless TEST_TIER names another.
+# Each test names its tier: quick, ci, release or suite. $(call tier,T) selects the tier T, unless TEST_TIER names another.
 tier = TEST_TIER=$(or $(TEST_TIER),$1)
 
-##@ Every day
-
-HELP = awk -F':.*\#\# ' '/^\#\#@ /{printf "\n%s\n", substr($$0, 5)} /^[a-z%-]+:.*\#\# /{printf "  make %-21s %s\n", $$1, $$2}'
+HELP = awk -F':.*\#\# ' '/^[a-z%-]+:.*\#\# /{sub(/%/, "NAME", $$1); printf "make %-14s %s\n", $$1, $$2}'
 
 help:
 	@$(HELP) Makefile
@@ -40,16 +38,18 @@ build: ## static binaries: bin/tiergate and bin/tiergate-loadtest
 demo: build ## -6 through the proxy, on a simulated cluster; needs Go only
 	@bin/tiergate-loadtest demo --tiergate bin/tiergate
 
-test: ## vet, and the quick tier: most Go-only tests, and -6 on real brokers; needs JDK 25 and Maven 3.10
-	@$(call tier,quick) .ci/steps vet unit real-main
+# Go's cache of results does not notice a variable that is read before the tests begin, as these are.
+test: export REUSE_RESULTS = $(if $(CI)$(TEST_TIER)$(filter-out 1,$(RAPID_SEED))$(RAPID_CHECKS),,1)
+test: test-tools ## the quick tests of what has changed; needs JDK 25 and Maven
+	@$(call tier,quick) .ci/steps --beside=real-main,test-repo unit vet
 
 unit: test-tools ## the tests that need Go only, including the slow ones
-	@$(call tier,ci) $(GO_ONLY) $(LONGEST) $$($(UNIT))
+	@$(call tier,ci) $(GO_ONLY) $(LONGEST) ./loadtest/load $$($(UNIT))
 
-lint: ## Go, Python and shell code, and the tests of the repository: imports, docs, licences
+lint: ## the linters, and the tests of imports, docs and licences
 	@.ci/steps lint-go lint-repository lint-scripts
 
-check: ## what a change must pass: the same as CI
+check: ## what a change must pass: the same as CI; 30 minutes
 	.ci/run
 
 # Not every shell expands the ~ in PREFIX=~/x, and the quotes in the recipes keep it too.
@@ -59,7 +59,7 @@ INTO = $(call expand_home,$(DESTDIR))$(call expand_home,$(PREFIX))
 INSTALLED := bin/tiergate bin/tiergate-loadtest share/man/man1/tiergate.1 share/bash-completion/completions/tiergate \
 	share/zsh/site-functions/_tiergate share/fish/vendor_completions.d/tiergate.fish
 
-install: build ## both binaries, the manual page and completions into PREFIX (/usr/local)
+install: build ## binaries, manual page and completions into PREFIX
 	bin/tiergate man >bin/tiergate.1
 	for shell in bash zsh fish; do bin/tiergate completion $$shell >bin/tiergate.$$shell || exit 1; done
 	umask 022 && mkdir -p $(foreach folder,$(sort $(dir $(INSTALLED))),"$(INTO)/$(folder)")
@@ -75,10 +75,10 @@ uninstall: ## removes what install put into PREFIX
 clean: ## removes bin and dist
 	rm -rf bin dist
 
-help-all: ## also lists the parts of CI, long tests, measurements and releases
+help-all: ## also lists long tests, measurements and releases
 	@$(HELP) $(MAKEFILE_LIST)
 
 include mk/ci.mk mk/long.mk mk/release.mk
 
 # Only the targets below .cache are files.
-.PHONY: $(shell sed -n 's/^\([a-z][a-z -]*\):.*/\1/p' $(MAKEFILE_LIST))
+.PHONY: $(shell sed -n '/: export /!s/^\([a-z][a-z -]*\):.*/\1/p' $(MAKEFILE_LIST))

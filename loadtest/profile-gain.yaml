@@ -1,7 +1,7 @@
 # SPDX-FileCopyrightText: the tiergate authors
 # SPDX-License-Identifier: Apache-2.0
 
-# `make profile-gain` builds the binaries, and runs this scenario.
+# `make measure-profile-gain` builds the binaries, and runs this scenario.
 name: profile-gain
 about: tiergate beside a build without the compiler's profile, on a real 4.1.1 broker.
 

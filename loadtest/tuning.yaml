@@ -1,7 +1,7 @@
 # SPDX-FileCopyrightText: the tiergate authors
 # SPDX-License-Identifier: Apache-2.0
 
-# `make tuning` builds the binaries, and runs this scenario.
+# `make measure-tuning` builds the binaries, and runs this scenario.
 name: tuning
 about: tiergate beside builds that each lack one part of the scheduler tuning, on a real 4.1.1 broker.
 

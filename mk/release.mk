@@ -7,13 +7,10 @@ PROFILE   := cmd/tiergate/default.pgo
 # `make dist` uses this copy, which git keeps and the go command does not find by itself.
 RELEASE_PROFILE := cmd/tiergate/release.pgo
 
-##@ Releases and generated files
-
-# With STRICT, a step fails if it cannot check anything.
 release-check: export GOTOOLCHAIN = $(RELEASE_GO)
-release-check: ## what a release must pass: the steps of CI, of which none may be left out; about an hour
+release-check: ## what a release must pass; up to 90 minutes
 	@[ -z "$$(git status --porcelain)" ] || { echo 'commit your changes first'; exit 1; }
-	STRICT=1 .ci/run
+	.ci/release
 
 # A release binary does not depend on the folder that it was built in.
 RELEASE = $(GO) build -trimpath -pgo=$(RELEASE_PROFILE) -ldflags '$(LDFLAGS)'
@@ -32,7 +29,7 @@ manifests: .cache/deploy/installed ## renders deploy/kubernetes from the chart
 
 # -trimpath keeps the folders of this machine out of the profile.
 profile: export GOFLAGS += -trimpath
-profile: build ## records a new profile for the compiler, which `make dist` uses; 3 minutes
+profile: build ## records the compiler's profile, which make dist uses
 	@# Exit code 2: a bound of the scenario does not hold, which one round does not decide.
 	bin/tiergate-loadtest run bench --profile --phase ping-64 --phase list-offsets --phase metadata --phase down-64KiB --phase up-1MiB-16 --phase tls \
 	  --target tiergate --rounds 1 --duration 6s --out bin/profile || [ $$? = 2 ]

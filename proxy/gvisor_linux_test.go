@@ -34,7 +34,7 @@ func TestLargeFramesKeepTheirBytes(t *testing.T) {
 
 // That test passes under the runsc of Debian 12, whose splice changes bytes.
 func TestUnderGVisor(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	runsc, err := exec.LookPath("runsc")
 	if err != nil || os.Getuid() != 0 {
 		missing(t, "gVisor needs root, and Debian's package runsc")

@@ -21,6 +21,7 @@ import (
 	"tiergate/codec"
 	"tiergate/proxy/reactor"
 	"tiergate/rewrite"
+	"tiergate/test/kit/stand"
 )
 
 // pendingRequest is a whole ListOffsets v11 request for -6 of the first n partitions of
@@ -97,6 +98,7 @@ func TestLargeRequestBeforeAuthentication(t *testing.T) {
 // others from being served: small frames need no room, and what the large ones take is
 // bounded, first by waiting and then by closing the largest.
 func TestHalfSentFramesStopNobody(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	const frame, limit = 256 << 10, 4 << 20
 	j := &journal{}
 	s := newServer(t, newBroker(t, versionsThenSilence(1000)).dial, rewrite.Rules{}, loggingTo(j),

@@ -20,6 +20,7 @@ import (
 
 	"tiergate/rewrite"
 	"tiergate/test/kit/bounded"
+	"tiergate/test/kit/stand"
 )
 
 // sessionsOfLoops returns how many sessions each loop has.
@@ -35,6 +36,7 @@ func sessionsOfLoops(t *testing.T, s *Server) []int {
 // Sessions begin on one loop, and stay there while other goroutines get processors. They spread when the
 // loops are busy, and come back. The other loops are then parked.
 func TestLoopsFollowTheNeed(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Parallel()
 	var processors, cores, byLoops atomic.Int64
 	s := unstarted(t, newEcho(t).dial, rewrite.Rules{}, func(o *Options) {
@@ -179,6 +181,7 @@ func keepMoving(s *Server) *atomic.Int64 {
 
 // Frames of every size pass whole while their sessions move all the time, and a drain ends all sessions.
 func TestSessionsMoveDuringTraffic(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	cert, pool := testCert(t)
 	for name, secure := range map[string]bool{"plaintext": false, "TLS": true} {
 		t.Run(name, func(t *testing.T) {

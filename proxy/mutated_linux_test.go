@@ -15,6 +15,7 @@ import (
 	"tiergate/codec"
 	"tiergate/loadtest/rig/tierlog"
 	"tiergate/rewrite"
+	"tiergate/test/kit/stand"
 )
 
 // Whichever byte of a request for -6 is changed, its session is served or ends, if the broker
@@ -26,6 +27,7 @@ func TestMutatedRequestsDoNotHang(t *testing.T) {
 
 // So is that of a replica. Its lookups wait in a goroutine, which takes real sockets.
 func TestMutatedRequestsOfReplicasDoNotHang(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	l := &leader{max: 10, logs: map[string][]*tierlog.Log{"t": {tierlog.Vectors()[3].Log()}}}
 	b := newBroker(t, func(c *net.TCPConn) {
 		for frame, err := readFrame(c); err == nil; frame, err = readFrame(c) {

@@ -19,6 +19,7 @@ import (
 	"tiergate/loadtest/rig/tierlog"
 	"tiergate/rewrite"
 	"tiergate/rewrite/pendingupload"
+	"tiergate/test/kit/stand"
 )
 
 // modelUploads know what the models of a broker have uploaded.
@@ -165,6 +166,7 @@ func TestPanicInUploads(t *testing.T) {
 
 // A client that leaves meanwhile ends the search for its uploads.
 func TestClientLeavesWhileUploadsAreResolved(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	begun, ended := make(chan struct{}), make(chan struct{})
 	old, _, s := newOlderServer(t, tieredWithoutUploads(), func(u *modelUploads) {
 		u.known = func(ctx context.Context, _ string) []pendingupload.Uploaded {

@@ -30,6 +30,7 @@ import (
 	"tiergate/rewrite"
 	"tiergate/test/kit/bounded"
 	"tiergate/test/kit/reserved"
+	"tiergate/test/kit/stand"
 )
 
 // The bodies of large frames repeat a text whose length is prime, so that a piece that
@@ -216,6 +217,7 @@ func TestTLSClientThatDoesNotRead(t *testing.T) {
 // A client that does not read while its broker offers a lot costs the proxy a read
 // buffer and a pipe. Once it reads, every byte is right.
 func TestClientThatDoesNotRead(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	for _, o := range offers {
 		t.Run(o.name, func(t *testing.T) {
 			b := newBroker(t, func(c *net.TCPConn) {
@@ -384,6 +386,7 @@ func TestClientThatDoesNotReadChangedResponses(t *testing.T) {
 
 // One session that moves bytes without end does not starve another on the same loop.
 func TestEndlessTransferDoesNotStarveOthers(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	for _, o := range []struct {
 		name  string
 		pipes int
@@ -613,6 +616,7 @@ func (c closingLater) CloseWrite() error {
 // sides, few pipes and few exchanges at once: every byte arrives, and no session waits
 // for a wake-up that was lost.
 func TestManySessionsThatStall(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	const sessions = stallers
 	var dialed [sessions]chan struct{}
 	for i := range dialed {

@@ -10,4 +10,4 @@ import "tiergate/test/kit/stand"
 // shrink divides what the large tests move: nothing without the race detector.
 const shrink = 1
 
-const raceTier = stand.Quick
+const raceTier = stand.CI

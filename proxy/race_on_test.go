@@ -11,4 +11,4 @@ import "tiergate/test/kit/stand"
 const shrink = 8
 
 // raceTier is the tier of the tests that the race detector slows down most.
-const raceTier = stand.Release
+const raceTier = stand.Suite

@@ -18,6 +18,7 @@ import (
 
 	"tiergate/codec"
 	"tiergate/rewrite"
+	"tiergate/test/kit/stand"
 )
 
 // storingBroker is a simulated broker that notes the correlation ids of all whole requests. Like Kafka, it discards
@@ -146,6 +147,7 @@ func configsOf(version uint16, cert tls.Certificate, pool *x509.CertPool) (clien
 // Whatever a client sends first, and whenever and however it leaves, the broker stores the same records with acks=0 as
 // from a direct client. After a reset during the dial, it gets nothing else.
 func TestRecordsAreStoredAsDirectly(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	cert, pool := testCert(t)
 	for seed := range uint64(150) {
 		v := randomVisit(rand.New(rand.NewPCG(seed, 0)))

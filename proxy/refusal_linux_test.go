@@ -17,6 +17,7 @@ import (
 	"tiergate/codec"
 	"tiergate/proxy/reactor"
 	"tiergate/rewrite"
+	"tiergate/test/kit/stand"
 )
 
 // refusingSplice refuses every splice from the nth on that empties a pipe.
@@ -37,6 +38,7 @@ func refusingSplice(sys *reactor.System, n int32, errno unix.Errno) {
 // Large frames pass whole in both directions without the calls that are for speed, with one warning for
 // all loops.
 func TestRefusedCalls(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	body := make([]byte, 4<<20)
 	_, _ = rand.Read(body)
 	for _, c := range []struct {

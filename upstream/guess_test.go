@@ -17,32 +17,37 @@ import (
 // hide that a broker has responded.
 func TestBrokerRespondsAlthoughTheLoginFails(t *testing.T) {
 	t.Parallel()
-	ca, mutual := brokerCertificate(t, "127.0.0.1")
-	mutual.ClientAuth = tls.RequireAnyClientCert
-	sasl := []kfake.Opt{kfake.EnableSASL(), kfake.Superuser("PLAIN", "tiergate", "secret")}
-	for name, tc := range map[string]struct {
-		broker   []kfake.Opt
-		security Security
-	}{
-		"no login":         {sasl, Security{}},
-		"a wrong password": {sasl, Security{SASL: &login.SASL{Mechanism: login.Plain, Username: "tiergate", Password: password("wrong")}}},
-		"no certificate":   {[]kfake.Opt{kfake.TLS(mutual)}, Security{TLS: (&requested{ca: ca}).config}},
+	check := func(t *testing.T, live *kafka, opts Options) {
+		clock := newClock()
+		opts.BootstrapServers = []string{refusing(t), live.ListenAddrs()[0], refusing(t)}
+		c := newTestCluster(t, opts, clock.now)
+		for range 4 {
+			clock.pass(time.Hour)
+			if err := c.BrokerList(testContext(t)); !IsLoginError(err) {
+				t.Errorf("got %v, want the error of a login", err)
+			}
+			if err := c.Ready(); err != nil {
+				t.Error(err)
+			}
+		}
+	}
+	for name, sasl := range map[string]*login.SASL{
+		"no login":         nil,
+		"a wrong password": {Mechanism: login.Plain, Username: "tiergate", Password: password("wrong")},
 	} {
 		t.Run(name, func(t *testing.T) {
-			live := newKafka(t, append(tc.broker, kfake.NumBrokers(1))...).ListenAddrs()[0]
-			clock := newClock()
-			c := newTestCluster(t, Options{BootstrapServers: []string{refusing(t), live, refusing(t)}, Security: tc.security}, clock.now)
-			for range 4 {
-				clock.pass(time.Hour)
-				if err := c.BrokerList(testContext(t)); !IsLoginError(err) {
-					t.Errorf("got %v, want the error of a login", err)
-				}
-				if err := c.Ready(); err != nil {
-					t.Error(err)
-				}
-			}
+			inBubble(t, func(t *testing.T, n *network) {
+				live := n.kafka(kfake.NumBrokers(1), kfake.EnableSASL(), kfake.Superuser("PLAIN", "tiergate", "secret"))
+				check(t, live, n.options(Options{SASL: sasl}))
+			})
 		})
 	}
+	// Both sides of this handshake write at the same time, which needs the buffers of real sockets.
+	t.Run("no certificate", func(t *testing.T) {
+		ca, mutual := brokerCertificate(t, "127.0.0.1")
+		mutual.ClientAuth = tls.RequireAnyClientCert
+		check(t, newKafka(t, kfake.NumBrokers(1), kfake.TLS(mutual)), Options{TLS: (&requested{ca: ca}).config})
+	})
 }
 
 func TestNodeIsGuessedWhileTheTokenEndpointHangs(t *testing.T) {

@@ -19,8 +19,8 @@ jobs:
     steps:
       - uses: actions/checkout@v7
       - id: list
-        run: echo "targets=$(.ci/run --list | jq --raw-input --compact-output 'split(" ") - ["ci-packages"]')" >>"$GITHUB_OUTPUT"
-  # Each step of .ci/run gets a machine of its own.
+        run: echo "targets=$(.ci/release --list | jq --raw-input --compact-output 'split(" ") - ["ci-packages"]')" >>"$GITHUB_OUTPUT"
+  # Each step of the release check gets a machine of its own.
   step:
     needs: list
     runs-on: ubuntu-24.04
@@ -31,7 +31,7 @@ jobs:
         target: ${{ fromJSON(needs.list.outputs.targets) }}
     env:
       TARGET: ${{ matrix.target }}
-      TEST_TIER: ci # .ci/run sets it only when it runs all steps.
+      TEST_TIER: release
     steps:
       - uses: actions/checkout@v7
         with:

@@ -19,6 +19,7 @@ import (
 
 	"tiergate/cmd/tiergate/server/admin"
 	"tiergate/test/kit/bounded"
+	"tiergate/test/kit/stand"
 )
 
 // idleAdmin opens a connection to the admin port, makes one request and keeps it open.
@@ -72,6 +73,7 @@ func TestIdleAdminConnections(t *testing.T) {
 
 // A request that never ends is closed after admin.ReadTimeout.
 func TestIncompleteAdminRequest(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Parallel()
 	s := newServing(t)
 	s.start(t)

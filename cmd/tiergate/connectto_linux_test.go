@@ -15,6 +15,7 @@ import (
 	"tiergate/internal/program"
 	"tiergate/test/kit/bounded"
 	"tiergate/test/kit/reserved"
+	"tiergate/test/kit/stand"
 )
 
 // dropping returns an address that neither accepts nor refuses. Linux drops a SYN while the accept queue is full.
@@ -43,6 +44,7 @@ func dropping(t *testing.T) net.Addr {
 
 // The command's time ends before the dial does. init finds the failed dial in the same way, but takes 10 s.
 func TestAdvertisedAddressDropsPackets(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Parallel()
 	advertised := dropping(t)
 	reached := forwarded(t, advertised)

@@ -30,6 +30,7 @@ import (
 	"tiergate/loadtest/rig/sim"
 	"tiergate/test/kit/fixture"
 	"tiergate/test/kit/reserved"
+	"tiergate/test/kit/stand"
 )
 
 // wantCommand runs a command, whose output must have a text.
@@ -142,6 +143,7 @@ func TestClusterAtTheOwnPorts(t *testing.T) {
 
 // A command says what it waits for, while it waits.
 func TestSilentBrokerIsNamed(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Parallel()
 	silent, err := net.Listen("tcp", reserved.Address(t))
 	if err != nil {

@@ -22,6 +22,7 @@ import (
 	"tiergate/loadtest/rig/authority"
 	"tiergate/loadtest/rig/sim"
 	"tiergate/test/kit/fixture"
+	"tiergate/test/kit/stand"
 )
 
 // exchange produces a record into each partition with one client and reads all n records of
@@ -188,6 +189,7 @@ func responseSize(t *testing.T, address string, config *tls.Config, clientID str
 // Two clusters in one process have separate clients and metrics. The process is ready only
 // while brokers of both can be reached.
 func TestSeveralClusters(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Parallel()
 	const partitions = 3
 	one := startSim(t, sim.Options{Topics: []sim.Topic{ledger(partitions)}})

@@ -22,10 +22,12 @@ import (
 	"tiergate/loadtest/rig/tierlog"
 	"tiergate/test/kit/bounded"
 	"tiergate/test/kit/fixture"
+	"tiergate/test/kit/stand"
 )
 
 // Every scrape during reloads and upgrades gets a response, with the series of the upload monitor.
 func TestMonitorSeriesHaveNoGap(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Parallel()
 	cluster := startSim(t, sim.Options{
 		Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled,

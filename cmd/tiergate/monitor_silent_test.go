@@ -70,6 +70,7 @@ limits: {remote_storage_timeout: 2s}`)
 
 // kgo goes on waiting for a ListOffsets that the monitor has given up, so its timeout comes too late.
 func TestRoundThatEndsMarksTheSilentBroker(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Parallel()
 	wake := make(chan struct{})
 	defer close(wake)

@@ -142,7 +142,7 @@ func numberStands(t *testing.T) (stands map[string]numberStand, files map[string
 
 // At 0, 1 and the largest values, every numeric key either works or is refused by its name.
 func TestNumericKeysAtTheirExtremes(t *testing.T) {
-	stand.Tier(t, stand.Release) // It starts more than a hundred processes.
+	stand.Tier(t, stand.Suite) // It starts more than a hundred processes.
 	stands, files := numberStands(t)
 	dir := t.TempDir()
 	for name, text := range files {

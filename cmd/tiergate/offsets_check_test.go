@@ -161,6 +161,7 @@ func noting(f func()) writerFunc {
 
 // A leader that has restarted does not know yet what is uploaded.
 func TestCheckWaitsForAVerdict(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Parallel()
 	cluster := sampleCluster(t, sim.Kafka43)
 	stand.Must(t, cluster.Update("orders", 0, func(l *tierlog.Log) { l.Restart(5) }))
@@ -177,6 +178,7 @@ func TestCheckWaitsForAVerdict(t *testing.T) {
 
 // A disk can fill up while the check waits.
 func TestCheckNamesAFullDiskBeforeItWaits(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Parallel()
 	cluster := sampleCluster(t, sim.Kafka43)
 	cluster.SetDisk(2, sim.Disk{UsableBytes: 1 << 30, TotalBytes: 100 << 30})

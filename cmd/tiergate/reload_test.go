@@ -173,6 +173,7 @@ func TestReloadKeepsMissingBrokers(t *testing.T) {
 
 // With admin.control, the admin port reloads, profiles and drains, but not for a web page.
 func TestAdminControl(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Parallel()
 	do := func(p *process, method, path string, header ...string) int {
 		t.Helper()

@@ -148,6 +148,7 @@ func TestThroughFindsThatNoGatewayRuns(t *testing.T) {
 }
 
 func TestThroughIdentifiesNodesWithoutPartitions(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Parallel()
 	cluster := simWithUsers(t, sim.Kafka41)
 	admin, app := plainProperties(t, "admin", "p"), plainProperties(t, "app", "p")

@@ -190,6 +190,7 @@ func TestThroughFindsWrongResponses(t *testing.T) {
 }
 
 func TestThroughFindsMissingACLs(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Parallel()
 	may := func(topic string, operation kmsg.ACLOperation) kfake.ACL {
 		return kfake.ACL{Resource: kmsg.ACLResourceTypeTopic, Name: topic, Pattern: kmsg.ACLResourcePatternTypeLiteral, Operation: operation, Allow: true}
@@ -232,6 +233,7 @@ func TestThroughFindsMissingACLs(t *testing.T) {
 }
 
 func TestThroughFindsWrongAddresses(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Parallel()
 	cluster := tieredSim(t, sim.Options{})
 	const twoPorts = `nodes: "127.0.0.1:$1-$2", advertised_host: 127.0.0.1`
@@ -278,6 +280,7 @@ func TestThroughFindsPlainProxy(t *testing.T) {
 }
 
 func TestThroughVerifiesCertificates(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Parallel()
 	ofBrokers, private := newAuthority(t, "brokers"), newAuthority(t, "private")
 	cluster := tieredSim(t, sim.Options{
@@ -333,6 +336,7 @@ func TestThroughVerifiesCertificates(t *testing.T) {
 
 // An election between the two states makes the comparison be repeated, so it hides no wrong offset and causes no alarm.
 func TestThroughRepeatsAfterElections(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Parallel()
 	for wrongBy, code := range map[int64]int{0: program.ExitOK, 1: program.ExitIncomplete} {
 		cluster := tieredSim(t, sim.Options{Brokers: 1, Topics: threeEpochs(30, 60, 49)})

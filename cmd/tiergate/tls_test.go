@@ -361,6 +361,7 @@ func TestBrokerSideTLSFaults(t *testing.T) {
 // Then all certificates are replaced without a restart: those of the listener by SIGHUP, the
 // brokers' authority by a change of its file.
 func TestTLSOnBothSidesAndRotation(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Parallel()
 	brokerCA, clientCA := newAuthority(t, "brokers"), newAuthority(t, "clients")
 	cluster := startSecured(t, new(issue(t, brokerCA, loopback("kafka"))))

@@ -16,6 +16,7 @@ import (
 	"tiergate/loadtest/report"
 	"tiergate/loadtest/rig/sim"
 	"tiergate/test/kit/bounded"
+	"tiergate/test/kit/stand"
 )
 
 // watched is a simulated cluster that a run takes for an existing one. It records what the run does to it.
@@ -112,6 +113,7 @@ func TestFullSpeedStaysWithinATenthOfTheDisk(t *testing.T) {
 
 // A group that needs seconds to form delays the measured time. The producer must not spend the budget meanwhile.
 func TestLateStartStaysWithinThePlan(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	w := startWatched(t, 10<<30)
 	var once sync.Once
 	w.Kfake().ControlKey(kmsg.JoinGroup.Int16(), func(kmsg.Request) (kmsg.Response, error, bool) {

@@ -168,7 +168,7 @@ func teamACL(kind kmsg.ACLResourceType, name string, pattern kadm.ACLPattern, us
 
 // TestAdviceOnAnOpenCluster has allow.everyone.if.no.acl.found, a team with an ACL for its prefix, and an application without ACLs.
 func TestAdviceOnAnOpenCluster(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	t.Parallel()
 	a := newAdvised(t, kafka.Options{
 		Version: kafka.Kafka41, Nodes: []kafka.NodeOptions{{NodeID: nodeID}},
@@ -219,7 +219,7 @@ func TestAdviceOnAnOpenCluster(t *testing.T) {
 
 // TestAdviceOnAClosedCluster has the first Kafka with ACLs for networks.
 func TestAdviceOnAClosedCluster(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	t.Parallel()
 	copies, err := cluster.NewCopies(realBrokers(t), kafka.Kafka44, t.TempDir())
 	must(t, err)
@@ -294,7 +294,7 @@ func (a *advised) moveLeader(copies *cluster.Copies) {
 
 // TestAdviceOnALargeCluster runs init and serve before any ACL exists, as the README does.
 func TestAdviceOnALargeCluster(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	t.Parallel()
 	const partitions = 2117
 	a := newAdvised(t, kafka.Options{
@@ -332,7 +332,7 @@ func TestAdviceOnALargeCluster(t *testing.T) {
 
 // TestAdviceWithoutACLs has a stand-in for the authorizer of Open Policy Agent.
 func TestAdviceWithoutACLs(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	t.Parallel()
 	ctx, dir := realBrokers(t), t.TempDir()
 	classPath := jars(t, ctx, kafka.Kafka41).ClassPath()

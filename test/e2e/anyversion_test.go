@@ -35,6 +35,10 @@ func TestEveryKafka(t *testing.T) {
 	t.Parallel()
 	for _, version := range kafka.Supported() {
 		t.Run(version, func(t *testing.T) {
+			// CI has the oldest version here, and two others in TestKafka41 and TestKafka43.
+			if version != kafka.Kafka36 {
+				stand.Tier(t, stand.Release)
+			}
 			t.Parallel()
 			ctx := realBrokers(t)
 			s := newRig(t, version)
@@ -49,7 +53,7 @@ func TestEveryKafka(t *testing.T) {
 
 // TestSASLAnyVersion has ACLs, and one broker for each way in which tiergate serves -6.
 func TestSASLAnyVersion(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	t.Parallel()
 	for _, version := range stand.Repeats(kafka.Kafka38, kafka.Kafka41, kafka.Kafka44) {
 		t.Run(version, func(t *testing.T) {
@@ -75,13 +79,13 @@ func testAnyVersion(t *testing.T, ctx context.Context, s *rig, mode string) {
 	if highest < codec.ListOffsetsPendingUpload {
 		d.native = dial(t, ctx, s.directA.Address())
 	}
-	if !stand.Includes(stand.Release) {
+	if !stand.Includes(stand.Suite) {
 		d.versions = []int16{2, 6} // those of kcat and Sarama: one of each encoding
 	}
 	d.errors(t, ctx, s)
 	d.pipelined(t, ctx, s)
 	epochs := s.leaderEpochs(t, ctx)
-	if stand.Includes(stand.Release) {
+	if stand.Includes(stand.Suite) {
 		d.states(t, ctx, s, epochs)
 	}
 	d.mixes(t, ctx, s, epochs, rand.New(rand.NewPCG(seed(t), 0)))

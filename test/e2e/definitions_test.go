@@ -194,7 +194,7 @@ func notBrokers() map[string]string {
 // AddressBearers) against Kafka's own message definitions, those of the newest Kafka that
 // is served and those that the other tests run.
 func TestDefinitions(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	ctx := realBrokers(t)
 	for _, version := range []string{kafka.KafkaNewest, kafka.Kafka43, kafka.Kafka41, kafka.Kafka39} {
 		t.Run(version, func(t *testing.T) {

@@ -48,7 +48,7 @@ const joiningNode = 101
 // TestDeploymentPage runs the lines of docs/deployment.md against three brokers with TLS and ACLs. Only the broker's
 // address and tiergate's ports differ from the page.
 func TestDeploymentPage(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	t.Run(kafka.Kafka41, func(t *testing.T) {
 		d := newDeployment(t, kafka.Kafka41)
 		t.Run("SCRAM", func(t *testing.T) {
@@ -57,17 +57,17 @@ func TestDeploymentPage(t *testing.T) {
 			d.WantExit(0, "tiergate offsets tiergate.yaml --check")
 			d.WantExit(0, "tiergate reload tiergate.yaml")
 			t.Run("a node joins", func(t *testing.T) {
-				stand.Tier(t, stand.Release)
+				stand.Tier(t, stand.Suite)
 				d.in(t).nodeJoins(lines[2])
 			})
 		})
 		t.Run("mutual TLS", func(t *testing.T) {
-			stand.Tier(t, stand.Release)
+			stand.Tier(t, stand.Suite)
 			d.in(t).withCertificates()
 		})
 	})
 	t.Run(kafka.Kafka38, func(t *testing.T) {
-		stand.Tier(t, stand.Release)
+		stand.Tier(t, stand.Suite)
 		newDeployment(t, kafka.Kafka38).withSCRAM()
 	})
 }
@@ -161,7 +161,7 @@ func (d *deployment) writeCertificates() {
 	d.write("admin.pem", string(issue(authority.Leaf{Name: "admin"}).Keystore()))
 
 	trusted := d.read("ca.pem")
-	if stand.Includes(stand.Release) {
+	if stand.Includes(stand.Suite) {
 		d.WantExit(0, d.blocks(withMutualTLS, "sh")[0])
 		trusted += d.read("issuer.crt")
 	}
@@ -182,7 +182,7 @@ func (d *deployment) launch(version string) {
 	listeners := []kafka.Listener{{Name: "SCRAM", Protocol: "SASL_SSL"}, {Name: "MUTUAL", Protocol: "SSL"}}
 	nodes := []kafka.NodeOptions{{NodeID: 1, Listeners: listeners}}
 	for _, id := range []int32{2, 3, joiningNode} {
-		if id != joiningNode || version == kafka.Kafka41 && stand.Includes(stand.Release) {
+		if id != joiningNode || version == kafka.Kafka41 && stand.Includes(stand.Suite) {
 			nodes = append(nodes, kafka.NodeOptions{NodeID: id, Role: kafka.RoleBroker, Listeners: listeners})
 		}
 	}

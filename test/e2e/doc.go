@@ -10,6 +10,6 @@
 // every state of docs/earliest-pending-upload.md, and shares both among its
 // subtests. TestSeveralBrokers has a cluster of its own.
 //
-// The subtests "any version" compare the versions 1 to 10 of ListOffsets with version 11. CI has every version in
-// every log state, and two versions in the other comparisons. The release tier adds the rest.
+// The subtests "any version" compare the versions 1 to 10 of ListOffsets with version 11. The release check has every version in
+// every log state, and two versions in the other comparisons. The suite tier adds the rest.
 package e2e

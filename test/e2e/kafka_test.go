@@ -51,7 +51,7 @@ func testLatestTieredOffsetOfAnUploadedTopic(t *testing.T, ctx context.Context, 
 
 // TestKafka43 has the native broker: the oracle.
 func TestKafka43(t *testing.T) {
-	stand.Tier(t, stand.Quick)
+	stand.Tier(t, stand.CI)
 	t.Parallel()
 	ctx := realBrokers(t)
 	s := newRig(t, kafka.Kafka43)
@@ -64,9 +64,9 @@ func TestKafka43(t *testing.T) {
 	t.Run("any version", func(t *testing.T) { testAnyVersion(t, ctx, s, "auto") })
 }
 
-// TestKafka43Long has the tests with the native broker that take too long for `make test`.
+// TestKafka43Long has the tests with the native broker that take too long for CI.
 func TestKafka43Long(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	t.Parallel()
 	ctx := realBrokers(t)
 	s := newRig(t, kafka.Kafka43)
@@ -76,12 +76,12 @@ func TestKafka43Long(t *testing.T) {
 		testNativeUntouched(t, ctx, s)
 	})
 	t.Run("freshness", func(t *testing.T) {
-		stand.Tier(t, stand.Release)
+		stand.Tier(t, stand.Suite)
 		s.open(t, ctx, "always")
 		testFreshness(t, ctx, s, "always")
 	})
 	t.Run("differential", func(t *testing.T) {
-		stand.Tier(t, stand.Release)
+		stand.Tier(t, stand.Suite)
 		s.open(t, ctx, "always")
 		testDifferential(t, ctx, s, 2)
 	})
@@ -102,10 +102,10 @@ func TestKafka41(t *testing.T) {
 	t.Run("any version", func(t *testing.T) { testAnyVersion(t, ctx, s, "auto") })
 }
 
-// TestKafka41Long has the tests with that broker that take too long for `make test`. Most need one broker
+// TestKafka41Long has the tests with that broker that take too long for CI. Most need one broker
 // only, whatever its version.
 func TestKafka41Long(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	t.Parallel()
 	ctx := realBrokers(t)
 	s := newRig(t, kafka.Kafka41)
@@ -123,7 +123,7 @@ func TestKafka41Long(t *testing.T) {
 
 // TestKafka39 has an older broker with ListOffsets v9, whose requests have no timeout.
 func TestKafka39(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	t.Parallel()
 	ctx := realBrokers(t)
 	s := newRig(t, kafka.Kafka39)

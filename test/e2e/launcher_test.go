@@ -25,7 +25,7 @@ import (
 // The tests of this file are about the launcher, package loadtest/rig/kafka. They start no tiergate.
 
 func TestThreeNodesOneKilled(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	t.Parallel()
 	ctx := realBrokers(t)
 	c, err := kafka.Launch(ctx, kafka.Options{Version: kafka.Kafka43, Logger: progress(), Nodes: []kafka.NodeOptions{
@@ -88,7 +88,7 @@ func advertisedOfNode1(t *testing.T, ctx context.Context, addr string) string {
 }
 
 func TestABrokerThatDoesNotStartShowsItsLog(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	t.Parallel()
 	ctx := realBrokers(t)
 	taken, err := net.Listen("tcp4", reserved.Address(t))
@@ -107,7 +107,7 @@ func TestABrokerThatDoesNotStartShowsItsLog(t *testing.T) {
 }
 
 func TestFetchOfACachedVersionNeedsNoMaven(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	ctx := realBrokers(t)
 	want, err := kafka.Fetch(ctx, kafka.Kafka41, progress())
 	must(t, err)

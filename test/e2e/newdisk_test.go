@@ -25,7 +25,7 @@ import (
 
 // The launcher makes up for the election that the controller misses if it learns a new directory id too late.
 func TestSoleReplicaLeadsOnANewDisk(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	t.Parallel()
 	ctx := realBrokers(t)
 	c, err := cluster.New(stand.Brokers(t, kafka.Options{

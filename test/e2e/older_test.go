@@ -23,12 +23,12 @@ import (
 // TestKafka38 and TestKafka36 have brokers without -5: the newest, and the oldest with
 // tiered storage.
 func TestKafka38(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	testWithoutLatestTiered(t, kafka.Kafka38)
 }
 
 func TestKafka36(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	testWithoutLatestTiered(t, kafka.Kafka36)
 }
 

@@ -24,7 +24,7 @@ import (
 // Two clusters have node 1 and the same topics. Of two bootstrap servers, one has come to lead to the second cluster.
 // The broker of the first cluster restarts. Later, that cluster is created anew, while the outdated server is dead.
 func TestRestartBesideAnOutdatedBootstrapServer(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	ctx := realBrokers(t)
 	const open, withLogin, directTopic, records = "OPEN", "USERS", "direct", 20
 	launch := func(id string, ports []int) *kafka.Cluster {

@@ -40,7 +40,7 @@ const (
 // TestMissingPermissions grants tiergate's user one ACL after the other. Until it has all, -6 is an error wherever it depends
 // on a missing one, and the log, check and the status page name that ACL. Nothing is restarted.
 func TestMissingPermissions(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	t.Parallel()
 	for _, version := range []string{kafka.Kafka38, kafka.Kafka41} {
 		t.Run(version, func(t *testing.T) {
@@ -197,11 +197,11 @@ func (g *guard) wantRemedy(t *testing.T, ctx context.Context, remedy string) {
 // TestPrintedACLs runs the commands that check prints with Kafka's own tool. The broker then shows that the ACLs suffice,
 // and that it denies a request of tiergate without each of them.
 func TestPrintedACLs(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	t.Parallel()
 	t.Run(kafka.Kafka41, func(t *testing.T) { testPrintedACLs(t, kafka.Kafka41) })
 	t.Run(kafka.Kafka38, func(t *testing.T) {
-		stand.Tier(t, stand.Release)
+		stand.Tier(t, stand.Suite)
 		testPrintedACLs(t, kafka.Kafka38)
 	})
 }
@@ -209,7 +209,7 @@ func TestPrintedACLs(t *testing.T) {
 // TestPrintedACLsOnAnOpenCluster has allow.everyone.if.no.acl.found, where an ACL for all topics would lock the other users out.
 // The broker also has delegation tokens, and the request for the principal must not create one.
 func TestPrintedACLsOnAnOpenCluster(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	t.Parallel()
 	for _, version := range []string{kafka.Kafka38, kafka.Kafka41} {
 		t.Run(version, func(t *testing.T) {
@@ -574,7 +574,7 @@ func (a *aclStand) wantPrincipals() {
 
 // wantRoles runs the commands of docs/security.md, and then the commands that the roles are for.
 func (a *aclStand) wantRoles() {
-	stand.Tier(a.T, stand.Release)
+	stand.Tier(a.T, stand.Suite)
 	address := a.cluster.Node(nodeID).ListenerAddress(saslListener)
 	a.grantRoles(address)
 

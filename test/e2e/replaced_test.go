@@ -32,7 +32,7 @@ type movedBootstrap struct {
 
 // Two clusters have node 1 and the same topics. The bootstrap address moves from the first to the second.
 func TestBootstrapServerMovesToAnotherCluster(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	ctx := realBrokers(t)
 	const open, withLogin, reloaded = "OPEN", "USERS", "RELOADED"
 	launch := func(id string) *kafka.Cluster {

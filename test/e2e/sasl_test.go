@@ -57,7 +57,7 @@ func TestSASLKafka39(t *testing.T) {
 // TestSASLKafka43 has the native broker: the oracle of what a user sees. tiergate makes
 // the responses all the same.
 func TestSASLKafka43(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	t.Parallel()
 	ctx := realBrokers(t)
 	s := newSecured(t, ctx, kafka.Kafka43, withoutGSSAPI)

@@ -35,7 +35,7 @@ type several struct {
 // TestSeveralBrokers has what one broker does not: leaders elsewhere, and responses that say
 // where they are (KIP-951).
 func TestSeveralBrokers(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	t.Parallel()
 	ctx := realBrokers(t)
 	s := &several{nodes: make(map[int32]*recorder.Recorder)}

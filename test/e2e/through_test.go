@@ -31,11 +31,11 @@ import (
 
 // TestCheckThrough runs `tiergate check --through` with real brokers. cmd/tiergate has all its faults with simulated ones.
 func TestCheckThrough(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	for _, version := range []string{kafka.Kafka41, kafka.Kafka38, kafka.Kafka43} {
 		t.Run(version, func(t *testing.T) {
 			if version != kafka.Kafka41 {
-				stand.Tier(t, stand.Release)
+				stand.Tier(t, stand.Suite)
 			}
 			l := newThroughLab(t, version)
 			stand.Subtest(l, "healthy", (*throughLab).testHealthy)
@@ -58,7 +58,7 @@ type throughLab struct {
 
 // TestCheckThroughFollowers has a client that sees only partitions of node 1, so that replicas must identify the other nodes.
 func TestCheckThroughFollowers(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	l := launchThroughLab(t, kafka.Kafka41, 3)
 	for topic, replicas := range map[string][]int32{"two": {1, 2}, "three": {1, 2, 3}} {
 		l.Must(l.CreateAssigned(l.Ctx, topic, 1, replicas, nil))
@@ -156,7 +156,7 @@ func (l *throughLab) testHealthy() {
 	switch {
 	case l.Node(1).Version() != kafka.Kafka41:
 		runs = 50
-	case stand.Includes(stand.Release):
+	case stand.Includes(stand.Suite):
 		runs = 200
 	}
 	client := l.Connect(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(50*time.Millisecond))
@@ -273,7 +273,7 @@ func (l *throughLab) testFaults() {
 
 // testProofs has the states in which every compared offset is right although clients would fail, each with its harmless twin.
 func (l *throughLab) testProofs() {
-	stand.Tier(l.T, stand.Release)
+	stand.Tier(l.T, stand.Suite)
 	stand.Subtest(l, "no gateway", (*throughLab).testNoGateway)
 	stand.Subtest(l, "node without partitions", (*throughLab).testNodeWithoutPartitions)
 	if kafka.AtLeast(l.Node(1).Version(), 3, 9) {

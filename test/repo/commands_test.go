@@ -61,9 +61,12 @@ func commands(page string) []string {
 	return all
 }
 
-// buildPrograms returns a directory with both programs.
+// buildPrograms returns a directory with both programs. It takes those that the Makefile has built, if there are any.
 func buildPrograms(t *testing.T) string {
 	t.Helper()
+	if loadtest := os.Getenv("TIERGATE_TEST_LOADTEST"); loadtest != "" {
+		return filepath.Dir(loadtest)
+	}
 	bin := t.TempDir()
 	if text, err := exec.Command("go", "build", "-pgo=off", "-o", bin, "./cmd/tiergate", "./cmd/tiergate-loadtest").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, text)

@@ -9,10 +9,13 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"tiergate/test/kit/stand"
 )
 
 // Builds without a tag share one version, so only the commit tells them apart.
 func TestMakeLinksTheCommit(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	need(t, "make")
 	run := func(program string, arguments ...string) string {
 		t.Helper()

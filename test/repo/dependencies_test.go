@@ -19,6 +19,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"tiergate/test/kit/stand"
 )
 
 var update = flag.Bool("update", false, "write DEPENDENCIES.md")
@@ -172,6 +174,7 @@ func (m *linkedModule) where() string {
 // The page argues for each module that go.mod requires, and all linked licences are allowed ones.
 // The reasons, and the text around the table, are the page's own.
 func TestDependencies(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	got, err := os.ReadFile(dependenciesPage)
 	if err != nil {
 		t.Fatal(err)
@@ -259,6 +262,7 @@ func requiredModules(t *testing.T) map[string]string {
 // What runs at a user's has no test framework in it, and tiergate no simulated broker and
 // nothing of the load test.
 func TestReleasedBinariesLinkNoTestCode(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	for binary, without := range map[string][]string{
 		"tiergate": {
 			"testing", "github.com/twmb/franz-go/pkg/kfake",

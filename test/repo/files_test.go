@@ -2,7 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package repo tests the repository rather than the product: the commands and transcripts in the
-// manual, the licences, and the rules of style that no linter has. `make lint` runs these tests.
+// manual, the licences, and the rules of style that no linter has. `make lint` runs these tests, and
+// `make test` the quick ones.
 package repo
 
 import (

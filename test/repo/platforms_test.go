@@ -23,6 +23,7 @@ import (
 
 // The type checker finds in seconds what a cross build finds by compiling all dependencies twice more.
 func TestTypesOnOtherPlatforms(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	makefile, err := os.ReadFile("Makefile")
 	stand.Must(t, err)
 	platforms := regexp.MustCompile(`(?m)^PLATFORMS := (.+)`).FindSubmatch(makefile)

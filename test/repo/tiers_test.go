@@ -17,17 +17,18 @@ import (
 
 var (
 	testAndFirstLine = regexp.MustCompile(`(?m)^func (Test\w+)\(\w+ \*testing\.T\) \{\s*(.*)`)
-	tierOfGoTest     = regexp.MustCompile(`^stand\.Tier\(t, stand\.(Quick|CI|Release|KafkaAlone)\)`)
-	tierOfPodTests   = regexp.MustCompile(`(?m)^TIER = "(ci|release)"$`)
+	tierOfGoTest     = regexp.MustCompile(`^stand\.Tier\(t, stand\.(Quick|CI|Release|Suite|KafkaAlone)\)`)
+	tierOfTheRelease = regexp.MustCompile(`stand\.(Quick|CI|Release)\b`)
+	tierOfPodTests   = regexp.MustCompile(`(?m)^TIER = "(release|suite)"$`)
 )
 
 // tierFaults returns what would keep the tests of a file out of their tier.
 func tierFaults(file, source string) (faults []string) {
 	if regexp.MustCompile(`\bstand\.Night\b`).MatchString(source) {
-		faults = append(faults, "something would run only at night: give it the tier Release, and use stand.Repeats for its repeats")
+		faults = append(faults, "something would run only at night: give it the tier Suite, and use stand.Repeats for its repeats")
 	}
 	if strings.HasSuffix(file, ".py") && !tierOfPodTests.MatchString(source) {
-		faults = append(faults, `the module needs TIER = "ci" or TIER = "release"`)
+		faults = append(faults, `the module needs TIER = "release" or TIER = "suite"`)
 	}
 	for _, test := range testAndFirstLine.FindAllStringSubmatch(source, -1) {
 		if strings.HasPrefix(file, "test/e2e/") && !tierOfGoTest.MatchString(test[2]) {
@@ -41,6 +42,7 @@ func tierFaults(file, source string) (faults []string) {
 }
 
 func TestEveryTestHasATierThatRuns(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	need(t, "make", "bash")
 	night := outputOf(t, "make", append([]string{"--dry-run", "TEST_TIER=night"}, outputOf(t, ".ci/night", "--list")...)...)
 	check := func(file string) {
@@ -79,12 +81,12 @@ func TestEverySuiteIsInTheReleaseCheck(t *testing.T) {
 		source, err := os.ReadFile(file)
 		stand.Must(t, err)
 		checked[suite] = checked[suite] || slices.ContainsFunc(testAndFirstLine.FindAllStringSubmatch(string(source), -1), func(test []string) bool {
-			return strings.Contains(test[2], "stand.CI") || strings.Contains(test[2], "stand.Quick")
+			return tierOfTheRelease.MatchString(test[2])
 		})
 	})
 	for suite, ok := range checked {
 		if !ok {
-			t.Errorf("%s needs a test of the tier CI", suite)
+			t.Errorf("%s needs a test of the tier Release", suite)
 		}
 	}
 }
@@ -95,7 +97,7 @@ func TestTierFaultsAreFound(t *testing.T) {
 		file, source string
 		faults       int
 	}{
-		{"test/e2e/a/a_test.go", test + "stand.Tier(t, stand.Release)\n}", 0},
+		{"test/e2e/a/a_test.go", test + "stand.Tier(t, stand.Suite)\n}", 0},
 		{"test/e2e/a/a_test.go", test + "t.Parallel()\n}", 1},
 		{"test/e2e/a/a_test.go", test + "stand.Tier(t, stand.KafkaAlone)\n}", 1},
 		{"proxy/a_test.go", test + "t.Parallel()\n}", 0},

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strconv"
 	"strings"
 	"testing"
@@ -109,6 +110,9 @@ func (m *terminal) run(s step) {
 	line = strings.Replace(line, "make demo", "make --assume-old=build demo", 1) // The test has built the programs.
 	// offsets prints this heading only in a terminal.
 	if strings.Contains(s.output, "PENDING FROM") {
+		if runtime.GOOS != "linux" {
+			t.Skip("needs the program script of util-linux")
+		}
 		need(t, "script")
 		line = fmt.Sprintf("script --quiet --return --command 'stty cols 120 rows 50 && %s' /dev/null", line)
 	}

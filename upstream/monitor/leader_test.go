@@ -317,6 +317,7 @@ func (c scene) check(at instant) scene {
 }
 
 func TestStorageThatIsSlowerThanProducers(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	c := scene{partitions: 40, batch: 1e4, copyTime: 10 * second, speed: 0.8, outage: 5 * minute, watchFor: 60 * minute, interval: 30 * second}
 	c.play(t, func(_ *site, began instant, seen sighting) bool {
 		got := seen.count()
@@ -338,6 +339,7 @@ func TestStorageThatIsSlowerThanProducers(t *testing.T) {
 }
 
 func TestHealthyLeaderWithLargeBatches(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	for seed := range uint64(4) {
 		c := hourly(1000)
 		c.seed = seed

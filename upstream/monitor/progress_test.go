@@ -19,6 +19,7 @@ import (
 	"tiergate/loadtest/rig/sim"
 	"tiergate/loadtest/rig/tierlog"
 	"tiergate/rewrite/pendingupload"
+	"tiergate/test/kit/stand"
 )
 
 // absent is the wanted value of a series that must not exist.
@@ -238,6 +239,7 @@ func (c pinned) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, e
 
 // More leaders are silent than are waited for at a time.
 func TestSilentLeaders(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	const silent, brokers = 3 * brokersAtOnce, 3*brokersAtOnce + 4
 	topic := sim.Topic{Name: "t"}
 	for range brokers {

@@ -26,6 +26,7 @@ import (
 	"tiergate/loadtest/rig/tierlog"
 	"tiergate/test/kit/bounded"
 	"tiergate/test/kit/reserved"
+	"tiergate/test/kit/stand"
 	"tiergate/upstream"
 	"tiergate/upstream/remotemetadata"
 )
@@ -216,6 +217,7 @@ func deniedFetch(req kmsg.Request) *kmsg.FetchResponse {
 
 // An empty topic is read to its end before the first Fetch is denied.
 func TestMissingRightToReadAnEmptyTopicIsLoggedOnce(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Parallel()
 	m := newMetadataLog(t, withTopic())
 	var granted atomic.Bool

@@ -50,7 +50,7 @@ type unreadLab struct {
 // The rules of alerts.yaml run at their real pace, and tiergate has its default interval. Three monitors watch their own topics
 // of one cluster: healthy ones, one topic for each cause, and one whose outage is too short for an alert.
 func TestAlertsWithoutRead(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	l := newUnreadLab(t)
 	healthyGate, healthy := l.monitor("healthy-*", true)
 	lateGate, late := l.monitor("late-*", true)

@@ -14,7 +14,7 @@ from cluster import (
 )
 from tools import blocks, wait_for
 
-TIER = "release"
+TIER = "suite"
 SINGLE = "single"
 
 

@@ -6,7 +6,7 @@
 from cluster import StatefulSetTest
 from tools import ROOT
 
-TIER = "release"
+TIER = "suite"
 
 
 class PatchTest(StatefulSetTest):

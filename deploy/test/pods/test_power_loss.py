@@ -8,7 +8,7 @@ import copy
 from cluster import PARTITIONS, RECORDS, TOPIC, StatefulSetTest
 from tools import Object, wait_for
 
-TIER = "release"
+TIER = "suite"
 CONTROLLER = {
     "KAFKA_NODE_ID": "9",
     "KAFKA_PROCESS_ROLES": "controller",

@@ -10,7 +10,7 @@ from cluster import HERE, StatefulSetTest, progress
 from images import TIERGATE, TIERGATE_UPDATE
 from tools import Object, blocks, example, wait_for
 
-TIER = "release"
+TIER = "suite"
 # Each client has a pod and a topic of this name, and these bootstrap servers.
 CLIENTS = {"gateway": "tiergate.kafka.svc.cluster.local:9092", "sidecar": StatefulSetTest.servers}
 # The default requests are more than the node has.

@@ -5,7 +5,7 @@
 
 from cluster import PARTITIONS, RECORDS, TOPIC, StatefulSetTest
 
-TIER = "release"
+TIER = "suite"
 
 
 class QuorumTest(StatefulSetTest):

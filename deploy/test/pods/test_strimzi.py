@@ -7,7 +7,7 @@ import yaml
 from cluster import HERE, REPLACED, PodTest, broker_properties
 from tools import Object
 
-TIER = "release"
+TIER = "suite"
 SERVICES = """
 apiVersion: v1
 kind: Service

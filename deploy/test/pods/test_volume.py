@@ -5,7 +5,7 @@
 
 from cluster import StatefulSetTest
 
-TIER = "ci"
+TIER = "release"
 
 
 class ReplacedVolumeTest(StatefulSetTest):

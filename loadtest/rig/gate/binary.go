@@ -40,9 +40,17 @@ func Binary(ctx context.Context, folder string, flags ...string) (string, error)
 // Builds reports whether Binary, without flags, builds tiergate.
 func Builds() bool { return prebuilt() == "" && buildRoot() != "" }
 
+// Given returns the file that BinaryEnv names, or "".
+func Given() string {
+	path := os.Getenv(BinaryEnv)
+	// Go's cache of results now knows that the test depends on this file, even if only a shell starts it.
+	_, _ = os.Stat(path)
+	return path
+}
+
 // prebuilt returns the file that BinaryEnv names, or the tiergate beside this program, or "".
 func prebuilt() string {
-	if path := os.Getenv(BinaryEnv); path != "" {
+	if path := Given(); path != "" {
 		return path
 	}
 	self, err := os.Executable()

@@ -57,7 +57,7 @@ func realBroker(t *testing.T) *broker {
 	check(t, authority.Write(b.caFile, b.ca.PEM()))
 	check(t, authority.Write(b.keyStore, must(b.ca.Issue(authority.Leaf{Name: "server", Hosts: []string{home}})).Keystore()))
 	var jvm []string
-	if stand.Includes(stand.Release) {
+	if stand.Includes(stand.Suite) {
 		// The launcher's default leaves out Java's optimizing compiler. TLS is then so slow that consumers wait for the broker.
 		jvm = []string{"-XX:TieredStopAtLevel=4"}
 	}

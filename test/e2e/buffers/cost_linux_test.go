@@ -26,7 +26,7 @@ func loopbackRoutes(t *testing.T, targets ...target) (routes []*route) {
 
 // Consumers request 50 MiB each and pause: on new connections, and after each has read such a response.
 func TestMemoryOfPausedConsumers(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	routes := loopbackRoutes(t, haproxyCopying, haproxySplicing, thisBuild())
 	for _, test := range []struct {
 		name                    string
@@ -67,7 +67,7 @@ func TestMemoryOfPausedConsumers(t *testing.T) {
 
 // Hundreds of consumers keep up, and then pause at once. Together they may exceed the limit only by the reserve.
 func TestMemoryOfManyPausedConsumers(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	// In MiB, a receive buffer may have 9/8 of the limit, and the unsent bytes half of it and some packets.
 	const consumers, limit, each, reserve = 200, 2, 3.5, 32
 	small := thisBuild()
@@ -129,7 +129,7 @@ func compareCost(t *testing.T, routes []*route, rounds int, gb float64, turn fun
 
 // Four consumers read responses as fast as they can.
 func TestCPUTimeOfFetches(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	const consumers, bytesOfEach = 4, 96 * mib
 	const gb = consumers * bytesOfEach / 1e9
 	routes := loopbackRoutes(t, haproxySplicing, thisBuild())

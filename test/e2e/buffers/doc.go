@@ -5,10 +5,10 @@
 // buffers costs. It needs Linux and root, because it runs in network namespaces of its own.
 //
 // By default it runs one short test with a real broker: a consumer or a broker that pauses must stop its sender
-// by the TCP window, without a dropped packet. For a release, it also compares tiergate with direct connections
+// by the TCP window, without a dropped packet. The suite tier also compares tiergate with direct connections
 // and with HAProxy: pauses of up to a minute, socket memory, and CPU time. That is `make suite-buffers`:
 //
-//	TEST_TIER=release go test ./test/e2e/buffers -v -args -baseline /path/to/an/older/tiergate
+//	TEST_TIER=suite go test ./test/e2e/buffers -v -args -baseline /path/to/an/older/tiergate
 //
 // BenchmarkLongLink measures what the limit costs on a long link. Only this benchmark has a simulated broker:
 //

@@ -21,7 +21,7 @@ const pausedFetch = 20 * mib
 // A receive buffer that overflows drops segments. The sender then waits for a retransmission timer that doubles
 // throughout the pause, and so resumes up to a whole pause late. This test waits for states, not for times.
 func TestPausesDropNoPackets(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	b := realBroker(t)
 	for _, l := range []link{loopback, {mtu: 1500}} {
 		t.Run("consumers/"+l.String(), func(t *testing.T) {
@@ -161,7 +161,7 @@ func (c *comparison) report(t *testing.T) {
 
 // Consumers request a large response each and do not read it. Every second one has read a response before.
 func TestConsumersPause(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	c := newComparison(t, realBroker(t))
 	begin := func(pause time.Duration) (consumers []*client, end time.Time) {
 		consumers = c.connect(t, 1)
@@ -188,7 +188,7 @@ func TestConsumersPause(t *testing.T) {
 
 // The broker is frozen while producers send as much as their sockets take.
 func TestBrokerPauses(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	b := realBroker(t)
 	c := newComparison(t, b)
 	producers := c.connect(t, 2)

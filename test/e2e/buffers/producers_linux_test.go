@@ -27,7 +27,7 @@ const (
 // Producers write faster than the broker reads, so their requests queue in the proxy's sockets. The load test's
 // producers do more work for each record, and hide that case on a small machine. Each turn has new connections.
 func TestCPUTimeOfProducers(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	const total = 512 * mib
 	routes := loopbackRoutes(t, haproxyForProducers, bareRelay, thisBuild())
 	configs := map[string]string{"segment.bytes": fmt.Sprint(16 * mib), "retention.bytes": "1", "file.delete.delay.ms": "0"}

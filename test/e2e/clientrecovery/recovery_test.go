@@ -19,7 +19,7 @@ var rounds = flag.Int("rounds", 1, "how often the brokers swap their addresses i
 
 // Sixteen kcat consumers read on after two brokers have restarted together, each at the other's address.
 func TestSwap(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	results := run(t, lab.Options{
 		Events:        []string{"swap"},
 		Libraries:     []string{lab.Librdkafka},
@@ -35,7 +35,7 @@ func TestSwap(t *testing.T) {
 // Producers and consumers of three libraries, on both kinds of listeners, follow a broker that takes the address of another one.
 // While a broker is frozen, ten of ten `kcat -L` succeed on each listener, and new clients start.
 func TestReusedAddressAndFrozenBroker(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	const libraries, listeners = 3, 2
 	results := run(t, lab.Options{Events: []string{"reused-address", "bootstrap"}})
 	for _, result := range results {

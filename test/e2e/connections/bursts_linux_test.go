@@ -155,7 +155,7 @@ func (b *slowBroker) respond(c net.Conn) {
 
 // Clients connect at once, give up after a timeout, and try again.
 func TestStormAtASlowBroker(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	all := ways(t)
 	for name, tc := range map[string]struct {
 		clients                       int
@@ -193,7 +193,7 @@ func TestStormAtASlowBroker(t *testing.T) {
 
 // Direct clients have their broker connections long before they speak. tiergate dials for all of them at that moment.
 func TestSilentConnectionsSpeakToASlowBroker(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	const clients, acceptEvery = 1800, 5 * time.Millisecond
 	secured := withECDSA(t)
 	for _, w := range ways(t) {
@@ -222,7 +222,7 @@ func TestSilentConnectionsSpeakToASlowBroker(t *testing.T) {
 
 // A dead bootstrap server must not keep a burst from the other one.
 func TestBurstAtADeadBootstrapServer(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	const clients = 300
 	refusing := func(t *testing.T) string { return kafka.Loopback(freePorts(t, 1)[0]) }
 	withBacklog := func(n int) func(*testing.T) string {

@@ -5,7 +5,7 @@
 // simulated, except in TestNewConnectionsToKafka.
 //
 // By default it shows that 10,000 silent connections reach no broker, need little memory, and are served later.
-// The release tier adds a storm of TLS handshakes, which takes some minutes (`make suite-connections RUN=Storm`). It also compares
+// The suite tier adds a storm of TLS handshakes, which takes some minutes (`make suite-connections RUN=Storm`). It also compares
 // tiergate with direct clients in bursts at slow, paused and dead brokers, for silent connections that speak together, and
 // for clients that write and leave at once. Two of those clients are kafka-python and KafkaJS, which need Python and Node.js.
 // The benchmarks measure what a new connection and a handshake cost (`make connection-cost`).

@@ -47,7 +47,7 @@ type cluster struct {
 }
 
 func TestNewConnectionsToKafka(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	c, all := newCluster(t), ways(t)
 	for name, test := range map[string]func(*testing.T, way){
 		"clients write and leave":           c.writeAndLeave,

@@ -26,7 +26,7 @@ type silence struct {
 
 // Sarama's admin client connects long before its first request, and begins its TLS handshake only then.
 func TestSilentConnections(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	all, secured := binaries(t), withECDSA(t)
 	f := func(name string, secured security, handshake bool, clients int, mostBytes int64) {
 		t.Run(name, func(t *testing.T) {

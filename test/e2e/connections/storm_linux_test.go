@@ -18,7 +18,7 @@ import (
 // The clients connect at once. Each gives up after 10 s, as Java does at first, and tries again. A key of 4,096 bits
 // and a tenth of a core stand for many more clients on a real machine.
 func TestStormOfHandshakes(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	const (
 		clients, timeout, backoff = 1000, 10 * time.Second, 100 * time.Millisecond
 		// A baseline may never recover, so it gets less time.

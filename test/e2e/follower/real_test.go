@@ -52,7 +52,7 @@ const caseBatchBytes = 61 + 10*1009
 // TestFollowers rebuilds a real broker with the topics of all cases. Run itself checks that every
 // replica joins the ISR, and that as leader it delivers what the old leader did.
 func TestFollowers(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	stand.NeedBrokers(t)
 	withRule := []follower.Policy{follower.EarliestPendingUpload}
 	for i, c := range []struct {
@@ -68,7 +68,7 @@ func TestFollowers(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			if i > 0 {
-				stand.Tier(t, stand.Release)
+				stand.Tier(t, stand.Suite)
 			}
 			rows, err := follower.Run(t.Context(), follower.Options{
 				Versions: []string{c.version}, Followers: c.followers, Policies: c.policies, Cases: follower.Cases(),
@@ -113,7 +113,7 @@ func checkRebuild(t *testing.T, r follower.Row) {
 
 // TestCostComparesBothPaths checks that one path has tiergate in it and the other does not.
 func TestCostComparesBothPaths(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	stand.NeedBrokers(t)
 	costs, err := follower.MeasureCost(t.Context(), follower.CostOptions{
 		Version: kafka.Kafka41, Binary: stand.Binary(), Rounds: 1, Records: 5000, PacedRecords: 200,

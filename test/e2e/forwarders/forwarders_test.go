@@ -24,7 +24,7 @@ const (
 )
 
 func TestBehindHAProxy(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	r, ctx := newRig(t), t.Context()
 	tiered := map[string]string{"remote.storage.enable": "true"}
 	stand.Must(t, r.CreateTopic(ctx, "both", 1, 2, tiered))

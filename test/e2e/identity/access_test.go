@@ -69,7 +69,7 @@ const accessPassword = "secret"
 // TestKafkaDecidesAccess has a real broker as the oracle: with each way to log in, each default set-up of tiergate either
 // gives every client what the broker gives it, or does not start. Then the choice that its message names must work.
 func TestKafkaDecidesAccess(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	a := newAccess(t)
 	for _, w := range ways() {
 		t.Run(w.name, func(t *testing.T) {

@@ -34,7 +34,7 @@ const (
 // TestBrokersOwnFiles has two brokers that replicate with Kerberos and mutual TLS. Their certificates have only a common
 // name, all their files have relative paths, and an override names the key store. That they replicate is the control.
 func TestBrokersOwnFiles(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	o := newOracle(t)
 	t.Setenv("PATH", os.Getenv("PATH")+":/usr/sbin")
 	need(t, "kadmin.local", "krb5-admin-server")
@@ -42,7 +42,7 @@ func TestBrokersOwnFiles(t *testing.T) {
 		t.Skip("a broker's process is found only on Linux")
 	}
 	// A release also lets tiergate rebuild step in, which needs root, nftables and iproute2.
-	if stand.Includes(stand.Release) && os.Getenv(inNamespace) == "" {
+	if stand.Includes(stand.Suite) && os.Getenv(inNamespace) == "" {
 		cmd := exec.Command("unshare", "--net", "sh", "-c", `ip link set lo up && exec "$0" -test.v -test.run "^$1\$"`, os.Args[0], t.Name())
 		cmd.Env = append(os.Environ(), inNamespace+"=true")
 		out, err := cmd.CombinedOutput()

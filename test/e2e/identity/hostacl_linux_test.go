@@ -42,7 +42,7 @@ type lending struct {
 
 // TestAddressIsNotLent lets clients on several hosts delete a topic, directly and through tiergate.
 func TestAddressIsNotLent(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	l := newLending(t)
 	t.Run("a network", func(t *testing.T) { l.compare(t, ownNetwork, deleted) })
 	t.Run("one address", func(t *testing.T) { l.compare(t, ownHost, forbidden) })

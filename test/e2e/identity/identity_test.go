@@ -45,7 +45,7 @@ type lab struct {
 }
 
 func TestClientIdentities(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	stand.NeedBrokers(t)
 	c := launch(t)
 	c.fill(t)

@@ -23,7 +23,7 @@ import (
 
 // TestRevocationAndKerberos has one broker for both, since each needs options of its Java.
 func TestRevocationAndKerberos(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	o := newOracle(t)
 	t.Setenv("PATH", os.Getenv("PATH")+":/usr/sbin")
 	properties, jvm := security.SASLProperties(bySASL, nil, 0), checkingRevocation()

@@ -34,7 +34,7 @@ type gateways struct{ *oracle }
 // TestClientsAreTheOracle compares what tiergate says about a listener's certificate with what Kafka's Java client, kcat
 // and crypto/tls do.
 func TestClientsAreTheOracle(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	need(t, "kcat", "kcat")
 	g := &gateways{newOracle(t)}
 	g.Cluster = stand.Brokers(t, kafka.Options{Version: kafka.Kafka41, Nodes: []kafka.NodeOptions{{NodeID: 1}}})

@@ -47,7 +47,7 @@ type oracle struct {
 // TestBrokerIsTheOracle compares what tiergate does with certificates, stores and properties with
 // what a real broker, Java's client and kcat do.
 func TestBrokerIsTheOracle(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	o := newOracle(t)
 	bc := value(kafka.FetchLibrary(t.Context(), "bouncycastle", "org.bouncycastle", "bcprov-jdk18on", "1.78.1", slog.New(slog.DiscardHandler)))(t)
 	classPath := strings.Join([]string{o.dir, o.jars.ClassPath(), filepath.Join(bc, "lib", "*")}, string(os.PathListSeparator))
@@ -62,7 +62,7 @@ func TestBrokerIsTheOracle(t *testing.T) {
 	t.Run("one store for both", o.oneStore)
 	t.Run("new key of the authority", o.newAuthority)
 	t.Run("stores and properties", func(t *testing.T) {
-		stand.Tier(t, stand.Release)
+		stand.Tier(t, stand.Suite)
 		o.storeForms(t, classPath)
 	})
 }

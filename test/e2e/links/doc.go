@@ -6,7 +6,7 @@
 //
 // TestNoWorseThanDirectly draws a link, a simulated broker and clients from a seed. The same clients then run directly and
 // through tiergate, at the same time. The test compares how many fail, and how many records are lost or doubled.
-// The release tier has more draws, and a real broker behind a lossy link. The flag -seed chooses other draws.
+// The suite tier has more draws, and a real broker behind a lossy link. The flag -seed chooses other draws.
 //
 // The flag -baseline names other tiergate binaries. Their results are reported beside those of this one, and not judged.
 // BenchmarkBurst compares how fast they serve 1,000 new clients of a distant broker.

@@ -18,7 +18,7 @@ import (
 
 // The ways share the broker and its accept queue, so they run one after the other.
 func TestLossyLinkToKafka(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	const listener = "FAR"
 	d := knownDraws()["many clients on a lossy link"]
 	d.crowds = append(d.crowds, steady(halfCloses, 50))

@@ -21,7 +21,7 @@ var must = stand.Must
 
 func TestMain(m *testing.M) {
 	var namespace stand.Namespace
-	if stand.Includes(stand.Release) {
+	if stand.Includes(stand.Suite) {
 		namespace.Kafka = []string{kafka.Kafka41}
 	}
 	os.Exit(namespace.Main(m.Run))

@@ -20,9 +20,9 @@ import (
 const drawsAtOnce = 4
 
 func TestNoWorseThanDirectly(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	draws, random := knownDraws(), uint64(5)
-	if stand.Includes(stand.Release) {
+	if stand.Includes(stand.Suite) {
 		random = 40
 	}
 	for i := range random {
@@ -47,7 +47,7 @@ func TestNoWorseThanDirectly(t *testing.T) {
 
 // These draws run one at a time, because each takes 7,200 descriptors. On an overloaded machine the broker accepts too slowly.
 func TestAPoolSpeaksAtOnce(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	for name, d := range poolDraws() {
 		t.Run(name, d.compare)
 	}

@@ -79,7 +79,7 @@ func (d smallDisk) lowestDuring(t *testing.T, f func()) int64 {
 
 // Every topic has a replica on the fullest disk, and the brokers keep deleted topics for a minute, as by default.
 func TestSmallDisks(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	s := startSecured(t, kafka.TieredStorageOn, "3", onSmallDisk...)
 	must(t, security.AllowCluster(t.Context(), s.Cluster, "operator", kadm.OpDescribe))
 	s.allow(t, "operator", kadm.OpDelete)
@@ -189,7 +189,7 @@ func (d smallDisk) keepSegments(t *testing.T) {
 
 // These runs plan to write more than their limit and more than half of the disk, but not at one time.
 func TestSoakOnSmallDisks(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	s := startSecured(t, kafka.TieredStorageOn, "3", onSmallDisk...)
 	must(t, security.AllowCluster(t.Context(), s.Cluster, "operator", kadm.OpDescribe))
 	s.allow(t, "operator", kadm.OpDelete)

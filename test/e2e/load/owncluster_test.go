@@ -28,7 +28,7 @@ phases: [{name: p, duration: 2s, may_end_early: true, workloads: [{kind: produce
 }
 
 func TestOwnCluster(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	s := startSecured(t, kafka.TieredStorageOn, "3")
 
 	t.Run("quick", func(t *testing.T) {
@@ -121,7 +121,7 @@ phases:
 
 // This cluster's policy also refuses its own default of one replica.
 func TestOwnClusterWithoutTieredStorage(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	s := startSecured(t, kafka.TieredStorageOff, "1")
 	s.run(t, "load", "quick").want(t, 0, "refuses tiered storage for topic load-quick", "refuses its own default")
 }

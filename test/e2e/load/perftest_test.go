@@ -29,7 +29,7 @@ phases:
 
 // Kafka's own tools run through a target, with and without TLS, and all their records count.
 func TestPerfTests(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	stand.NeedBrokers(t)
 	stand.Must(t, kafka.Check(t.Context(), kafka.Kafka41))
 	s, err := load.Parse("perf-tests.yaml", []byte(perfTests))

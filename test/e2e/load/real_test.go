@@ -79,7 +79,7 @@ func installed(t *testing.T) []string {
 // Nothing is lost, doubled or wrong on any way to three real brokers, with faults, and
 // every fault is played on every target.
 func TestEveryWayToRealBrokers(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	stand.NeedBrokers(t)
 	stand.Must(t, kafka.Check(t.Context(), kafka.Kafka41))
 	s, err := load.Parse("real.yaml", []byte(scenario))

@@ -23,7 +23,7 @@ import (
 
 // The gateway has a CA of its own, and its admin port has TLS and a password.
 func TestThroughSecuredGateway(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	s := startSecured(t, kafka.TieredStorageOn, "3")
 	ca, err := authority.New("gateway")
 	must(t, err)
@@ -98,7 +98,7 @@ func (s *secured) startGateway(t *testing.T, config, address string) {
 
 // Without tiered storage, the run measures all else, and is incomplete.
 func TestThroughWithoutUploads(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	broker := stand.Brokers(t, kafka.Options{Version: kafka.Kafka41}).BootstrapServers()[0]
 	ports, err := kafka.FreePorts(2)
 	must(t, err)

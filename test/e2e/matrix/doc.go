@@ -5,7 +5,7 @@
 // version, in front of the broker and through one tiergate whose listeners have all shapes.
 // What a client gets must be the same both ways, but for -6, which older brokers do not have.
 //
-// The subtest clients.md runs the programs of docs/clients.md and of examples. For a release, it also runs them
+// The subtest clients.md runs the programs of docs/clients.md and of examples. In the suite tier, it also runs them
 // without tiergate, and tries the calls that refuse -6.
 //
 // TestFaults has the same clients produce and consume, both ways at the same time, while leaders

@@ -82,7 +82,7 @@ func faults() []string {
 // same time, while leaders move, a broker is killed and tiergate restarts. Through tiergate an
 // application must see no kind of error that it does not see directly, and nothing may be lost.
 func TestFaults(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	all, err := clients.All()
 	must(t, err)
 	// Each of the command line tools ends after its job.

@@ -24,9 +24,9 @@ import (
 
 var doc = flag.String("doc", "", "write the table into this document; with -run, the rest of it is from earlier runs")
 
-// forRelease matches the clients that CI leaves out. The one in Rust takes minutes to compile, and the others use a
-// library that CI tests in other versions.
-var forRelease = regexp.MustCompile(`^(rskafka|kafka-clients (3|4\.1)|kafka-python 2|connect-|flink-)`)
+// onlyInTheSuite matches the clients that the release check leaves out. The one in Rust takes minutes to compile,
+// and the others use a library that it tests in other versions.
+var onlyInTheSuite = regexp.MustCompile(`^(rskafka|kafka-clients (3|4\.1)|kafka-python 2|connect-|flink-)`)
 
 func TestMain(m *testing.M) { os.Exit(stand.Main(m, versions())) }
 
@@ -37,7 +37,7 @@ var must = stand.Must
 // TestMatrix has every client call a broker directly and through tiergate. One broker runs at
 // a time, and one client.
 func TestMatrix(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	all, err := clients.All()
 	must(t, err)
 	root, err := kafka.Repository()
@@ -54,8 +54,8 @@ func TestMatrix(t *testing.T) {
 			s := newRig(t, t.Context(), version)
 			for c, client := range all {
 				t.Run(client.Name+" "+client.Version, func(t *testing.T) {
-					if forRelease.MatchString(client.Name + " " + client.Version) {
-						stand.Tier(t, stand.Release)
+					if onlyInTheSuite.MatchString(client.Name + " " + client.Version) {
+						stand.Tier(t, stand.Suite)
 					}
 					r.cells[place(client, version)] = s.compare(t, client, shapeOf(c, v))
 					must(t, save(earlier, r.cells, "matrix", r.text(versions()))) // now, in case that the run is cut short

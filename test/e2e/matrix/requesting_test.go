@@ -135,7 +135,7 @@ KafkaConsumer(bootstrap_servers="127.0.0.1:9192", api_version=(2, 1)).offsets_fo
 
 // TestRequestingPageOnOlderBrokers has the other two ways in which tiergate computes -6. TestMatrix has Kafka 4.1.
 func TestRequestingPageOnOlderBrokers(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	for _, version := range []string{kafka.Kafka38, kafka.Kafka39} {
 		t.Run(version, func(t *testing.T) { newRig(t, t.Context(), version).testRequestingPage(t) })
 	}
@@ -160,7 +160,7 @@ func (s *rig) testRequestingPage(t *testing.T) {
 				t.Errorf("%v\nwant %q", r, want)
 			}
 			// Older brokers take -6 for a time.
-			if e.refusal == "" || !stand.Includes(stand.Release) || !kafka.AtLeast(broker.Version(), 3, 9) {
+			if e.refusal == "" || !stand.Includes(stand.Suite) || !kafka.AtLeast(broker.Version(), 3, 9) {
 				return
 			}
 			r := s.runScript(t, client, e.file, e.source, broker.Address())
@@ -171,7 +171,7 @@ func (s *rig) testRequestingPage(t *testing.T) {
 	}
 	for _, c := range refusingCalls {
 		t.Run(strings.TrimSpace(c.call+" "+c.version), func(t *testing.T) {
-			stand.Tier(t, stand.Release)
+			stand.Tier(t, stand.Suite)
 			row := regexp.MustCompile("`" + regexp.QuoteMeta(c.call) + "` \\| `(.+)` \\|").FindStringSubmatch(page.section(t, "Calls that refuse -6"))
 			if row == nil {
 				t.Fatal("the page does not name this call")

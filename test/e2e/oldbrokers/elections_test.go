@@ -30,7 +30,7 @@ const (
 // TestUncleanElection has a leader upload, pause, and lose its leadership to a replica that
 // lacks part of what is uploaded; then it is the leader again, in the same process.
 func TestUncleanElection(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	eachVersion(t, func(t *testing.T, version string) {
 		ctx := testContext(t)
 		// Node 3 has the metadata topic and the metadata quorum, whatever 1 and 2 do.

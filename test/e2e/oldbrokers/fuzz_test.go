@@ -34,7 +34,7 @@ var (
 // topic: unfinished, deleted, overlapping, of foreign epochs, with ends beyond the log. A
 // restarted broker reads the same records, and says what it makes of them.
 func TestRandomHistoriesBesideTheLeader(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	eachVersion(t, func(t *testing.T, version string) {
 		ctx := testContext(t)
 		b := newBench(t, version, nil)

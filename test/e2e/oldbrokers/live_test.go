@@ -22,7 +22,7 @@ var live = flag.String("live", kafka.Kafka43, "versions of Kafka with -5, comma-
 // TestTieredOffsetsBesideLatestTiered compares with what brokers return themselves: -5, and
 // from Kafka 4.2 on -6.
 func TestTieredOffsetsBesideLatestTiered(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	for version := range strings.SplitSeq(*live, ",") {
 		t.Run(version, func(t *testing.T) {
 			ctx := testContext(t)

@@ -21,7 +21,7 @@ import (
 // docs/earliest-pending-upload.md with several epochs, restarts, kill -9, copies that fail, remote
 // retention, topics that are deleted and created again.
 func TestTieredOffsetsBesideTheLeader(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	eachVersion(t, func(t *testing.T, version string) {
 		ctx := testContext(t)
 		b := newBench(t, version, nil)

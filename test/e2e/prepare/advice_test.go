@@ -145,12 +145,12 @@ func restoreBelowMinimumISR(t *testing.T, version string) {
 }
 
 func TestTwoOfThreeBrokersAreLost(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	restoreBelowMinimumISR(t, kafka.Kafka41)
 }
 
 func TestTwoOfThreeBrokersAreLostVersions(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	for _, version := range stand.Repeats(kafka.Kafka39, kafka.Kafka44) {
 		t.Run(version, func(t *testing.T) { restoreBelowMinimumISR(t, version) })
 	}
@@ -158,7 +158,7 @@ func TestTwoOfThreeBrokersAreLostVersions(t *testing.T) {
 
 // After a restart, the last broker does not know which records of the metadata topic were acknowledged.
 func TestStalledMetadata(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	l, lost, want := loseTwoOfThree(t, kafka.Kafka41)
 	restart := func() { l.Must(cmp.Or(l.Node(1).Stop(l.Ctx), l.Node(1).Start(l.Ctx))) }
 	restart()
@@ -183,7 +183,7 @@ func TestStalledMetadata(t *testing.T) {
 // TestWholeClusterStarts runs prepare before each start, as systemd would. The brokers are the controllers too, so that at
 // first no broker responds.
 func TestWholeClusterStarts(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	l := launch(t, kafka.Kafka41, 3, func(_ *unprivilegedLab, o *kafka.Options) {
 		for i := range o.Nodes {
 			o.Nodes[i].Role = kafka.RoleCombined
@@ -258,7 +258,7 @@ func (l *unprivilegedLab) startProtected() {
 
 // TestGroupsAreReset has a share group and a streams group that have read beyond what is uploaded.
 func TestGroupsAreReset(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	for _, version := range stand.Repeats(kafka.Kafka43, kafka.Kafka44) {
 		t.Run(version, func(t *testing.T) {
 			groupsAreReset(launch(t, version, 2, func(_ *unprivilegedLab, o *kafka.Options) {
@@ -345,7 +345,7 @@ func (l *unprivilegedLab) joinAndLeaveAsStreams(group, topic string) {
 
 // Kafka opens a directory before it deletes it. The metrics must be those of the new log all the same.
 func TestMetricsAfterReplace(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	l := launch(t, kafka.Kafka41, 2)
 	all := shapes{}
 	for i := range 8 {
@@ -379,7 +379,7 @@ func TestMetricsAfterReplace(t *testing.T) {
 // kept its disk returns. If Kafka truncated that replica, it would lose the commit marker, and its last stable offset would
 // never move again.
 func TestAReplicaReturnsAfterARestore(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	l := launch(t, kafka.Kafka44, 3)
 	p := logs()["committed"](l.topic("returning", 2, 3)).must()
 	l.Must(cmp.Or(l.Node(3).Stop(l.Ctx), l.AwaitOutOfISR(l.Ctx, 3, p.name)))
@@ -406,7 +406,7 @@ func TestAReplicaReturnsAfterARestore(t *testing.T) {
 
 // A broker that is also a controller of a dynamic quorum gets a format command that works.
 func TestFormatOfAController(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	l := launch(t, kafka.Kafka41, 2)
 	l.topic("formatted", 1, 2).write(10).uploaded(9).must()
 	l.StopNode(2)
@@ -424,7 +424,7 @@ func TestFormatOfAController(t *testing.T) {
 
 // One of a broker's disks is lost. Another one has the only replica of the metadata topic, which no broker can serve.
 func TestMetadataOnTheSameBroker(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	l := launch(t, kafka.Kafka39, 2)
 	p := l.topic("beside", 2).write(10).uploaded(9).must()
 	want := uploadedPart(p.read(), 9)
@@ -443,7 +443,7 @@ func TestMetadataOnTheSameBroker(t *testing.T) {
 // TestTheExampleOfTheManual follows the steps of docs/restore.md, with the same three disks. An aborted transaction spans the
 // end of the upload, so a replica that followed the long one with its restored directory would deliver aborted records.
 func TestTheExampleOfTheManual(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	l := launch(t, kafka.Kafka41, 4)
 	stop := func(node int32) { l.Must(cmp.Or(l.Node(node).Stop(l.Ctx), l.AwaitOutOfISR(l.Ctx, node, "orders"))) }
 	// A stop during the upload could leave node 4 with a record of the metadata topic that its next leader lacks.

@@ -93,7 +93,7 @@ const shortEnd, localStart, longEnd = 4, 9, 11
 // TestSetAside lets node 3 win unclean elections with short logs, while node 2 is stopped. Node 3 then dies between prepare
 // and the start of node 2. The disk of node 2 has room for the logs of "large", but not for one more.
 func TestSetAside(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	if os.Geteuid() != 0 {
 		t.Skip("only root can mount a small disk")
 	}

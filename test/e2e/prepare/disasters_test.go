@@ -43,7 +43,7 @@ const perRound = 100
 //
 // prepare runs before every start, so no other truncation is excused.
 func TestHistoriesBesideKafka(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	for _, version := range stand.Repeats(kafka.Kafka41, kafka.Kafka39, kafka.Kafka44) {
 		for first := 0; first < *histories; first += perRound {
 			t.Run(fmt.Sprintf("%s/%d", version, first/perRound), func(t *testing.T) {

@@ -48,7 +48,7 @@ func (l *unprivilegedLab) wide(name string, partitions int32, replicas ...int32)
 }
 
 func TestKills(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	const partitions = 60
 	l := launch(t, kafka.Kafka41, 2)
 	l.wide("wide", partitions, 1, 2)
@@ -79,7 +79,7 @@ func TestKills(t *testing.T) {
 }
 
 func TestFaults(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	l := launch(t, kafka.Kafka41, 4)
 	stand.Stage(l, "a full disk", fullDisk)
 	stand.Stage(l, "elections before the start", elections)
@@ -175,7 +175,7 @@ func (l *unprivilegedLab) intactAfterLoss(node int32, topic string) {
 // TestRandomHistories draws logs and faults independently. Each topic has a twin that Kafka rebuilds alone. The cluster
 // has the metadata.version of 3.9, and runs 4.1.
 func TestRandomHistories(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	l := launch(t, kafka.Kafka39, 3, func(_ *unprivilegedLab, o *kafka.Options) {
 		for i := range o.Nodes {
 			o.Nodes[i].Version = kafka.Kafka41
@@ -238,7 +238,7 @@ func TestRandomHistories(t *testing.T) {
 
 // TestThousandPartitions logs the time, and does not judge it.
 func TestThousandPartitions(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	l := launch(t, kafka.Kafka41, 2, func(_ *unprivilegedLab, o *kafka.Options) {
 		o.HeapMiB, o.Properties["remote.log.manager.task.interval.ms"] = 1024, "5000"
 		o.Properties["remote.log.manager.copier.thread.pool.size"] = "64"

@@ -61,7 +61,7 @@ func (l *unprivilegedLab) loadProperties(jars kafka.Jars, file string) map[strin
 
 // TestDockerWrapper verifies the sample with which the package brokerfile tests its rules for variables.
 func TestDockerWrapper(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	l := newLab(t)
 	var sample struct {
 		Mounted               string
@@ -81,7 +81,7 @@ func TestDockerWrapper(t *testing.T) {
 }
 
 func TestImagesAndCordons(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	l := launch(t, kafka.Kafka43, 2)
 	stand.Stage(l, "variables", configuredByVariables)
 	l.StopNode(2)

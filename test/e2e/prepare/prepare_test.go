@@ -69,13 +69,13 @@ func (l *unprivilegedLab) startsAt(node int32, res stand.PrepareResult, topics m
 }
 
 func TestPrepare(t *testing.T) {
-	stand.Tier(t, stand.Quick)
+	stand.Tier(t, stand.CI)
 	l := launch(t, kafka.Kafka41, 2)
 	stand.Stage(l, "wiped", wipedDisk)
 }
 
 func TestPlan(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	l := launch(t, kafka.Kafka41, 2)
 	l.StopNode(2)
 	l.twoLogDirs(2)
@@ -86,7 +86,7 @@ func TestPlan(t *testing.T) {
 }
 
 func TestVersions(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	for _, version := range stand.Repeats(kafka.Kafka41, kafka.Kafka39, kafka.Kafka44) {
 		t.Run(version, func(t *testing.T) {
 			l := launch(t, version, 2)

@@ -38,7 +38,7 @@ func TestKafkaAloneLosesWhatIsNotRestored(t *testing.T) {
 }
 
 func TestRestoreVersions(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	for _, version := range stand.Repeats(kafka.Kafka41, kafka.Kafka39, kafka.Kafka44) {
 		t.Run(version, func(t *testing.T) {
 			l := launch(t, version, 4)

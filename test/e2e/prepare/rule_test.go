@@ -18,7 +18,7 @@ import (
 // TestSkipsThatWouldLoseRecords prepares a disk for topics whose records are only on the disks, or will be. Each has a
 // twin that Kafka copies alone. The young topic is the healthy one, which must skip.
 func TestSkipsThatWouldLoseRecords(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	for _, version := range stand.Repeats(kafka.Kafka44, kafka.Kafka39) {
 		t.Run(version, func(t *testing.T) {
 			l := launch(t, version, 2)
@@ -67,7 +67,7 @@ func TestSkipsThatWouldLoseRecords(t *testing.T) {
 // TestSkipAfterAnUncleanElection has a remote segment whose last two records the partition has lost. The metadata topic
 // has also lost its first records, which must not keep the healthy topic from skipping.
 func TestSkipAfterAnUncleanElection(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	for _, version := range stand.Repeats(kafka.Kafka39, kafka.Kafka44) {
 		t.Run(version, func(t *testing.T) {
 			l := launch(t, version, 3)

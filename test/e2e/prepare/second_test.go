@@ -23,7 +23,7 @@ import (
 // One loss is inherent in any skip, and comes before prepare runs: once node 3 is elected, it can delete or overlay the
 // remote segments below the start of node 2. Only then are the records below that start excused. The kept log never had them.
 func TestSecondFailuresBesideKafka(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	for _, version := range stand.Repeats(kafka.Kafka41, kafka.Kafka39, kafka.Kafka44) {
 		t.Run(version, func(t *testing.T) {
 			r := newRound(t, version, 0, min(perRound, *histories))

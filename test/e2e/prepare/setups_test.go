@@ -54,7 +54,7 @@ func secured(protocol string) func(*unprivilegedLab, *kafka.Options) {
 }
 
 func TestSecuredListeners(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	t.Run("SSL", func(t *testing.T) { wipedDisk(launch(t, kafka.Kafka41, 2, secured("SSL"))) })
 	t.Run("SASL_SSL", func(t *testing.T) {
 		l := launch(t, kafka.Kafka41, 2, secured("SASL_SSL"))
@@ -69,7 +69,7 @@ func TestSecuredListeners(t *testing.T) {
 }
 
 func TestBehindServe(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	l := newLab(t)
 	c, err := replication.Launch(l.Ctx, replication.Options{Version: kafka.Kafka41, Binary: stand.Binary(), Mode: replication.Always, Properties: properties(2)})
 	l.Must(err)
@@ -110,7 +110,7 @@ func aiven(l *unprivilegedLab, o *kafka.Options) {
 }
 
 func TestAiven(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	l := launch(t, kafka.Kafka41, 3, aiven)
 	stand.Stage(l, "wiped", wipedDisk)
 	stand.Stage(l, "all replicas are lost", func(l *unprivilegedLab) { allLost(l, 2, 3) })

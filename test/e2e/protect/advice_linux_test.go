@@ -26,7 +26,7 @@ const orders = "orders"
 
 // TestPrintedSteps does what tiergate prints after a fault on machines.
 func TestPrintedSteps(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	m := launchMachines(t, kafka.Kafka41)
 	m.play("unclean-elections", keepsALaggingReplicaFromLeading)
 	m.play("new-data-disk", formatsBeforeTheControllerStarts)

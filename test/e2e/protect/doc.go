@@ -11,7 +11,7 @@
 // The control runs only if the cluster has a defect that the scene may have.
 //
 // TestDynamicQuorum has no pods. It replaces the disks of voters on machines, and does the steps that tiergate prints.
-// It is in the release tier, and TestNewDiskOfAVoter is its shortest case.
+// It is in the suite tier, and TestNewDiskOfAVoter is its shortest case.
 //
 // TestVotersFormattedAsStandalone and TestWipedSeparateController let nodes with new disks form an empty cluster.
 // TestOrdinaryOutages loses no disk. It has 6 random outages, 100 at night, or as many as -outages says.
@@ -19,7 +19,7 @@
 // TestScenes has the cases in which a wrong decision holds a pod for ever, or loses records. TestTable has the combinations of
 // layout, stop, new volumes and start, and its first rows cover all pairs of their values. Only the night goes beyond those rows,
 // unless it has -pairs.
-// CI has only two scenes.
+// The release check has only two scenes.
 // `make suite-protect` runs everything. With `RUN=TestTable/0-new ARGS=-timed`, it times the rows with intact volumes.
 // This runs one scene, and then a table that can be interrupted and resumed:
 //

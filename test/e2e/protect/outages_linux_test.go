@@ -35,7 +35,7 @@ var (
 // TestOrdinaryOutages loses no disk, so tiergate has nothing to protect, and must leave everything to Kafka.
 // Each layout has half of the outages, one after the other on one cluster. So an outage costs only its own starts.
 func TestOrdinaryOutages(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	t.Parallel()
 	count := *outageCount
 	if count == 0 {

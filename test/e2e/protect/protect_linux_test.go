@@ -52,7 +52,7 @@ func playAll(t *testing.T, version string, scenes []scene) {
 func playLayout(parent *testing.T, version string, l layout, scenes []scene) {
 	var c *snapshotLab
 	for _, sc := range scenes {
-		if sc.layout != l || !stand.Includes(stand.Release) && !sc.always {
+		if sc.layout != l || !stand.Includes(stand.Suite) && !sc.always {
 			continue
 		}
 		parent.Run(sc.name, func(t *testing.T) {

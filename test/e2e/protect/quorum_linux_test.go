@@ -29,9 +29,9 @@ import (
 // nowhere is an address at which no broker listens.
 const nowhere = "127.0.0.1:1"
 
-// TestNewDiskOfAVoter is the one case of a dynamic quorum that runs in CI.
+// TestNewDiskOfAVoter is the one case of a dynamic quorum in the release check.
 func TestNewDiskOfAVoter(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	stand.NeedBrokers(t)
 	q := newQuorum(t, kafka.Kafka41)
 	q.startTogether()
@@ -39,7 +39,7 @@ func TestNewDiskOfAVoter(t *testing.T) {
 }
 
 func TestDynamicQuorum(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	t.Parallel()
 	t.Run("standalone-secured", func(t *testing.T) {
 		t.Parallel()

@@ -35,7 +35,7 @@ type scene struct {
 	mayLose bool
 	// allDown is set if the fault leaves no broker running, and the scene may lose records.
 	allDown bool
-	// always makes the scene run in CI too.
+	// always makes the scene run in the release check too.
 	always bool
 }
 
@@ -74,7 +74,7 @@ var scenes = []scene{
 }
 
 func TestScenes(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	t.Parallel()
 	for _, version := range stand.Repeats(kafka.Kafka41, kafka.Kafka39, kafka.Kafka44) {
 		t.Run(version, func(t *testing.T) { playAll(t, version, scenes) })

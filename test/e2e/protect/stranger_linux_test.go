@@ -27,7 +27,7 @@ const (
 
 // TestVotersFormattedAsStandalone has start scripts that format each new disk as the first node of a new cluster.
 func TestVotersFormattedAsStandalone(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	t.Parallel()
 	q := newQuorum(t, kafka.Kafka44)
 	q.startTogether()
@@ -91,7 +91,7 @@ func TestVotersFormattedAsStandalone(t *testing.T) {
 
 // TestWipedSeparateController leaves the last copy of the cluster's metadata on a node that is only a broker.
 func TestWipedSeparateController(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	t.Parallel()
 	m := &machines{snapshotLab: &snapshotLab{Lab: stand.NewLab(t), layout: separate, dir: t.TempDir()}, acknowledged: map[string][]cluster.Record{}}
 	o := m.options(kafka.Kafka41)

@@ -15,7 +15,7 @@ import (
 )
 
 func TestTable(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	t.Parallel()
 	groups := groupByPairs(rows())
 	if *pairs {

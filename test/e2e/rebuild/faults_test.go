@@ -22,7 +22,7 @@ import (
 var faults = flag.Int("faults", 21, "the number of faults of TestFaults")
 
 func TestFaults(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	l := launch(t, rebuildlab.Options{Version: kafka.Kafka41})
 	signals := []syscall.Signal{syscall.SIGKILL, syscall.SIGSTOP, syscall.SIGINT}
 	for i := range *faults {

@@ -25,7 +25,7 @@ import (
 
 // TestMachines has brokers whose machine or settings are unusual.
 func TestMachines(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	l := launchWatched(t, rebuildlab.Options{})
 	l.compare("firewall", firewall)
 	l.run("a firewall comes later", laterFirewall)
@@ -212,7 +212,7 @@ func restartedFollower(l *namespaceLab, name string, with bool) {
 }
 
 func TestKeys(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	l := launchWatched(t, rebuildlab.Options{Security: rebuildlab.MutualTLS})
 	l.compare("renewed key", renewedKey)
 	l.run("the broker lacks rights", brokerLacksRights)

@@ -18,7 +18,7 @@ import (
 // TestPowerLoss adds a replica whose leader has every record on its disk. A download would hang, and the machine then
 // loses power: the broker and tiergate are killed together. The twin is added first, by Kafka alone.
 func TestPowerLoss(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	for _, version := range stand.Repeats(kafka.Kafka44, kafka.Kafka39) {
 		t.Run(version, func(t *testing.T) {
 			l := launch(t, rebuildlab.Options{Version: version, FaultyStorage: true})

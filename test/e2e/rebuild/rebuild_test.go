@@ -26,7 +26,7 @@ import (
 )
 
 func TestRebuild(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	// On a busy machine, replicas can fall behind by themselves, and tiergate would step out.
 	l := launch(t, rebuildlab.Options{Version: kafka.Kafka41, Security: rebuildlab.MutualTLS, Properties: map[string]string{"replica.lag.time.max.ms": "60000"}})
 	l.run("what is missing", missing)
@@ -37,7 +37,7 @@ func TestRebuild(t *testing.T) {
 }
 
 func TestVersionsAndProtocols(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	for _, o := range []rebuildlab.Options{
 		{Version: kafka.Kafka39, Security: rebuildlab.SASLSSL},
 		{Version: kafka.Kafka41, IPv6: true},

@@ -19,7 +19,7 @@ import (
 
 // TestThousandPartitions moves them to a broker twice, at 50 MiB/s: without tiergate, and with it.
 func TestThousandPartitions(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	l := launch(t, rebuildlab.Options{Version: kafka.Kafka41, HeapMiB: 1024, Properties: map[string]string{
 		"remote.log.manager.task.interval.ms": "5000", "log.retention.check.interval.ms": "5000",
 	}})

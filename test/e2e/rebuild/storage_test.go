@@ -31,7 +31,7 @@ var (
 
 // TestStorage has a broker whose downloads from remote storage are slow, or fail after a while.
 func TestStorage(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	l := launchWithFaultyStorage(t, kafka.Kafka41)
 	l.run("many partitions", func(l *namespaceLab) {
 		many := small("many", 100)

@@ -21,7 +21,7 @@ import (
 
 // TestVerdicts has runs whose result must not be an all-clear, or must name the true reason.
 func TestVerdicts(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	l := launchWatched(t, rebuildlab.Options{})
 	l.run("unreadable records", unreadableRecords)
 	l.run("two new replicas", twoNewReplicas)

@@ -44,7 +44,7 @@ type outage struct {
 
 // TestCombinedNodes plays its scenes one after the other on one cluster, which each must leave healthy.
 func TestCombinedNodes(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	scenes := []struct {
 		name   string
 		always bool
@@ -86,7 +86,7 @@ func TestCombinedNodes(t *testing.T) {
 				"rlmm.config.remote.log.metadata.topic.replication.factor": "3",
 			})
 			for _, sc := range scenes {
-				if !sc.always && !stand.Includes(stand.Release) {
+				if !sc.always && !stand.Includes(stand.Suite) {
 					continue
 				}
 				isHealthy := t.Run(sc.name, func(t *testing.T) {

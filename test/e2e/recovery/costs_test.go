@@ -39,7 +39,7 @@ type groupRow struct {
 // TestWhatAStartDrops lets a leader write while its follower is down, and then crash. The follower returns, and takes a
 // write. The tail of orders was written with acks=1 below the minimum ISR. That of ledger has markers, and is compacted.
 func TestWhatAStartDrops(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	const crashed, follower, shared, tail = 2, 3, 3, 1000
 	orders, ledger := partition{"orders", 0}, partition{"ledger", 0}
 	both := []partition{orders, ledger}
@@ -121,7 +121,7 @@ func TestWhatAStartDrops(t *testing.T) {
 // TestWhatAResetRepeats loses both replicas of two partitions that never had another history. orders has had a clean election
 // since its last upload, and payments has markers. The last leader never returns, so the resets are those of the follower.
 func TestWhatAResetRepeats(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	const follower, lastLeader = 2, 3
 	orders, payments := partition{"orders", 0}, partition{"payments", 0}
 	both := []partition{orders, payments}

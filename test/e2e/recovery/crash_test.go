@@ -27,7 +27,7 @@ import (
 // TestACrashNeedsNoHold lets a leader crash with records of acks=1 that its follower lacks. No disk is lost, so a restore
 // must leave everything to Kafka. One partition uploads nothing, and the other uploads the successor's records.
 func TestACrashNeedsNoHold(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	for _, version := range versions() {
 		t.Run(version, func(t *testing.T) {
 			c := launch(t, version, 3, map[string]string{"broker.session.timeout.ms": "20000"})

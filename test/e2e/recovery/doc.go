@@ -14,7 +14,7 @@
 // the reason. Two known limits about transactions are counted apart: see the verdicts. Kafka alone does not always
 // lose the same records, so a case that is worse than the control is compared with a second run of the control.
 //
-// For a release, six groups have offsets in every partition: they have read one of three histories, and commit with or
+// In the suite tier, six groups have offsets in every partition: they have read one of three histories, and commit with or
 // without a leader epoch. If the operator has followed the output, a group that was reset, or whose partition came back
 // from remote storage, must skip no record. No other group may skip a record that it gets in the control.
 //
@@ -26,8 +26,8 @@
 //
 // On a busy machine, a case can fail because Kafka 4.4.0 loses a new upload, as it does without tiergate.
 //
-// In CI, two scenes run with the cases in knownLosses. A release runs all scenes with 371 partitions each, and the night
+// The release check has two scenes with the cases in knownLosses. The suite tier runs all scenes with 371 partitions each, and the night
 // adds two versions. This runs one piece:
 //
-//	TEST_TIER=release go test ./test/e2e/recovery -timeout 1h -v -run 'TestTable/4.1.1/^skips-2$'
+//	TEST_TIER=suite go test ./test/e2e/recovery -timeout 1h -v -run 'TestTable/4.1.1/^skips-2$'
 package recovery

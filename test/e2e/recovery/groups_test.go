@@ -21,7 +21,7 @@ import (
 
 // The lost broker was a group coordinator, and its successor has 60 MB of offsets to load when the restore begins.
 func TestALoadingCoordinator(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	if !slices.Contains(versions(), kafka.Kafka41) {
 		t.Skip("runs only on Kafka", kafka.Kafka41)
 	}

@@ -157,7 +157,7 @@ func (c *lossLab) writeHistory(slots []*slot) donors {
 	d.stopped = c.copyDirectory(spare, emptyDonor)
 
 	c.awaitOffsets(all, codec.LatestTieredTimestamp, remoteEnd-1)
-	if stand.Includes(stand.Release) {
+	if stand.Includes(stand.Suite) {
 		c.commitReaders(slots)
 	}
 	c.loseReplicas(slots)

@@ -121,7 +121,7 @@ func (c *lossLab) wantRecordsOfBoth(p partition, end int64) {
 
 // In TestLatch, the last leader was rolled back, and has one log directory. The follower has two new disks.
 func TestLatch(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	const rolledBack, wiped, shortEnd = 2, 3, 3
 	for _, version := range versions() {
 		t.Run(version, func(t *testing.T) {
@@ -179,7 +179,7 @@ func TestLatch(t *testing.T) {
 // In TestRefusedStartsAreNoCrash, a follower that has shut down cleanly must stay an eligible leader replica, since the
 // last leader never returns. Kafka alone elects it.
 func TestRefusedStartsAreNoCrash(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	const lastLeader, eligible = 2, 3
 	for _, version := range versions() {
 		if version == kafka.Kafka39 {
@@ -210,7 +210,7 @@ func TestRefusedStartsAreNoCrash(t *testing.T) {
 
 // In TestOnlyAFutureLogIsLeft, the last replica was being moved to another log directory when its disk failed.
 func TestOnlyAFutureLogIsLeft(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	const node = 2
 	for _, version := range versions() {
 		t.Run(version, func(t *testing.T) {

@@ -23,7 +23,7 @@ import (
 // The next leader takes that segment for its log start, although its own log ends below it, and so uploads nothing.
 // Source: RemoteLogManager.findLogStartOffset.
 func TestLeftoverSegment(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	stand.NeedBrokers(t)
 	if *onKafka != "" && *onKafka != kafka.Kafka39 {
 		t.Skip("runs only on Kafka", kafka.Kafka39)

@@ -30,7 +30,7 @@ import (
 // Each broker leads some partitions, and follows others. No disk is lost, so no run may hold a broker back.
 // The restores must announce each truncation that a broker logs after its start.
 func TestCrashesUnderLoad(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	for _, version := range versions() {
 		t.Run(version, func(t *testing.T) {
 			c := launch(t, version, replicaNodes[2], smallCluster, logTruncations...)

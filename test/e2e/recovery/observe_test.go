@@ -27,7 +27,7 @@ type outcome struct {
 	turns []turn
 	// segments are the base offsets of the original segments that remote storage still has.
 	segments []int64
-	// positions are those of the groups before the first turn. They are empty in CI.
+	// positions are those of the groups before the first turn. They are empty in the release check.
 	positions map[string]position
 }
 

@@ -19,7 +19,7 @@ import (
 )
 
 var (
-	size    = flag.Int("size", 9, "for a release: the partitions for each of the 40 combinations of topic and crossing")
+	size    = flag.Int("size", 9, "for the suite tier: the partitions for each of the 40 combinations of topic and crossing")
 	onKafka = flag.String("kafka", "", "run only on this version of Kafka")
 )
 
@@ -39,7 +39,7 @@ type scene struct {
 	layout uint64
 	// order is that in which the brokers start, as far as the output has no say in it.
 	order []int32
-	// always makes the scene run in CI too.
+	// always makes the scene run in the release check too.
 	always bool
 	play   play
 	// actualOrder is set if Kafka refuses starts, and the brokers therefore come up in another order.
@@ -160,10 +160,10 @@ func listFalsely(node int32) play {
 }
 
 func TestTable(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	stand.NeedBrokers(t)
 	perCombination, clusters := 0, 1
-	if stand.Includes(stand.Release) {
+	if stand.Includes(stand.Suite) {
 		// The scenes mostly wait for brokers, and take an hour and a half on one cluster.
 		perCombination, clusters = *size, 2
 	}
@@ -174,7 +174,7 @@ func TestTable(t *testing.T) {
 				tables[i] = newTable(t, version, perCombination)
 			}
 			for _, sc := range scenes {
-				if stand.Includes(stand.Release) || sc.always {
+				if stand.Includes(stand.Suite) || sc.always {
 					tb := tables[sc.layout%uint64(clusters)] // Scenes that share a control stay together.
 					tb.scenes = append(tb.scenes, sc)
 				}
@@ -256,7 +256,7 @@ func (tb *table) run(t *testing.T, sc scene) tally {
 		verdicts[fmt.Sprint(sc.name, tc)] = v
 		judgments = append(judgments, j)
 	}
-	if stand.Includes(stand.Release) {
+	if stand.Includes(stand.Suite) {
 		op.judgeGroups(judgments)
 	}
 
@@ -309,7 +309,7 @@ func (tb *table) conclude(promised map[partition]bool, finish func()) map[partit
 	clear(o.stuck) // A repair may have brought them back.
 	o.awaitFullISRs(partitions)
 	var positions map[subscription]position
-	if stand.Includes(stand.Release) {
+	if stand.Includes(stand.Suite) {
 		positions = tb.positions(partitions)
 	}
 	outcomes := o.observe(partitions)

@@ -21,7 +21,7 @@ import (
 // TestResetsSkipNoRecord has groups that have read a history which the partitions lose: one by an early start, and one by an
 // unclean election. The new history is uploaded, lost and restored. Each group has a twin that is left to Kafka.
 func TestResetsSkipNoRecord(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	if _, err := exec.LookPath("kcat"); err != nil {
 		t.Fatal("this test needs kcat, for librdkafka's consumer:", err)
 	}

@@ -26,7 +26,7 @@ const snapshotEnd = 3
 
 // TestDisksThatReturn has histories in which a disk goes back to a snapshot. tiergate leaves the twin of each topic to Kafka.
 func TestDisksThatReturn(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	histories := []struct {
 		name string
 		play func(*operator)

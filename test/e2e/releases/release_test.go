@@ -28,7 +28,12 @@ var binaries string
 
 func TestMain(m *testing.M) {
 	flag.Parse()
-	if binaries = *record; binaries == "" {
+	binaries = *record
+	// The tests start the Makefile's binaries where they are, so that Go's cache of results notices a change.
+	if loadtest := os.Getenv("TIERGATE_TEST_LOADTEST"); binaries == "" && loadtest != "" {
+		binaries = filepath.Dir(loadtest)
+	}
+	if binaries == "" {
 		var err error
 		if binaries, err = os.MkdirTemp("", "tiergate-test-"); err == nil {
 			defer os.RemoveAll(binaries)
@@ -41,15 +46,8 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// build puts both binaries into a directory. It uses those that the Makefile has built, if there are any.
+// build puts both binaries into a directory.
 func build(into string) error {
-	if loadtest := os.Getenv("TIERGATE_TEST_LOADTEST"); loadtest != "" {
-		return errors.Join(
-			os.Symlink(stand.Binary(), filepath.Join(into, "tiergate")),
-			os.Symlink(loadtest, filepath.Join(into, "tiergate-loadtest")),
-		)
-	}
-
 	if err := stand.Build(into, "-pgo=off"); err != nil {
 		return err
 	}

@@ -16,7 +16,7 @@ import (
 // A replica that is rebuilt from remote storage has no producer state. If it starts inside a
 // transaction that is aborted later, it does not know where that transaction began.
 func TestAbortedTransaction(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	c := launchWithLastTieredOffset(t, kafka.Kafka44)
 	c.run("tiergate keeps them hidden", func(c *proxiedLab) {
 		c.Must(c.proxies.SetMode(c.Ctx, replication.Always))

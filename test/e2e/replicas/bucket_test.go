@@ -35,7 +35,7 @@ type bucketLab struct {
 // TestWrongBucket shows what the one record finds that each broker reads by default, and that nobody else pays for it.
 // The topic named alone is the control, which Kafka has copied entirely.
 func TestWrongBucket(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	c := launchBucketLab(t)
 	prepared, alone := c.createTopic("prepared", 1, smallSegment, 1, 2)[0], c.createTopic("alone", 1, smallSegment, 1, 2)[0]
 	for _, p := range []*partition{prepared, alone} {

@@ -26,7 +26,7 @@ import (
 // TestHistoriesWithFaults runs 210 histories. Those of one round share the faults of the brokers, in a random
 // order; each has its own records, transactions, leaders and reassignments.
 func TestHistoriesWithFaults(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	f := launchFaulty(t, kafka.Kafka41, replication.Always, nil)
 	for round := range 2 {
 		f.run(fmt.Sprint(round), func(f *faulty) { historiesWithFaults(f, fmt.Sprint("faults-", round), 105, len(faults)) })

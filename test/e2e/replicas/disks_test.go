@@ -30,7 +30,7 @@ var disksVersionFlag = flag.String("disks-version", kafka.Kafka41, "the Kafka of
 // TestReplacedDisks shows that a skip is no worse than Kafka alone when further disks are replaced, and that
 // tiergate replicas finds and repairs what such replacements can leave behind. Topics named alone-* are the control.
 func TestReplacedDisks(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	c := launch(t, replication.Options{
 		Version: *disksVersionFlag, Mode: replication.Off, Brokers: 3,
 		Properties: map[string]string{"transaction.partition.verification.enable": "false"}, // for hangingTransaction

@@ -7,7 +7,7 @@
 // elections, overlapping uploads, the roll-out, and SASL_SSL with PLAIN.
 //
 // TestFaults and TestHistoriesWithFaults add outages of remote storage, killed processes, quotas and
-// unclean elections. Most of that runs only in the release tier. The tests in alone_test.go show Kafka's own defects, which
+// unclean elections. Most of that runs only in the suite tier. The tests in alone_test.go show Kafka's own defects, which
 // docs/replicas.md describes.
 //
 // TestNotWorseThanKafka and TestSequencesOfFaults have slow and silent storage, missing rights and emptied epoch files.

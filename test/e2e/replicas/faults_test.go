@@ -22,7 +22,7 @@ import (
 
 // TestFaults has one more fault while a replica is built. With the mode off, `tiergate replicas` must find the damage that Kafka does.
 func TestFaults(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	both := []replication.Mode{replication.Always, replication.Off}
 	type setup struct {
 		name, version string
@@ -36,7 +36,7 @@ func TestFaults(t *testing.T) {
 		{"4.4 with KIP-1023", kafka.Kafka44, []replication.Mode{replication.Requested, replication.Off}, map[string]string{replication.LastTieredOffset: "true"}},
 	}
 	for i, c := range stand.Repeats(setups...) {
-		if !stand.Includes(stand.Release) {
+		if !stand.Includes(stand.Suite) {
 			c.modes = c.modes[:1]
 		}
 		t.Run(c.name, func(t *testing.T) {
@@ -57,7 +57,7 @@ func TestFaults(t *testing.T) {
 			}
 			if i == 0 {
 				f.run("a random history", func(f *faulty) {
-					stand.Tier(f.T, stand.Release)
+					stand.Tier(f.T, stand.Suite)
 					f.Must(f.proxies.SetMode(f.Ctx, replication.Always))
 					f.mode = replication.Always
 					historiesWithFaults(f, "sample", 12, 3)

@@ -25,7 +25,7 @@ import (
 
 // TestAdviceAboutLeaders compares what tiergate replicas says of elections with what Kafka then does.
 func TestAdviceAboutLeaders(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	for _, version := range stand.Repeats(kafka.Kafka41, kafka.Kafka44) {
 		t.Run(version, func(t *testing.T) {
 			c := launch(t, replication.Options{Version: version, Mode: replication.Off, Brokers: 3})

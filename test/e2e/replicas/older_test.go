@@ -13,7 +13,7 @@ import (
 
 // TestOlderBrokers has followers that know nothing of KIP-1023, on one cluster.
 func TestOlderBrokers(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	var toBroker2 *relay
 	c := launch(t, replication.Options{
 		Version: kafka.Kafka41, Mode: replication.Always,
@@ -33,7 +33,7 @@ func TestOlderBrokers(t *testing.T) {
 	c.run("forgotten producers with transaction.version 1", func(c *proxiedLab) { forgottenProducers(c, 1) })
 	c.run("forgotten producers with transaction.version 2", func(c *proxiedLab) { forgottenProducers(c, 2) })
 	c.run("random histories", func(c *proxiedLab) {
-		stand.Tier(c.T, stand.Release)
+		stand.Tier(c.T, stand.Suite)
 		randomHistories(c)
 	})
 }

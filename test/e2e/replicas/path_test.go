@@ -28,7 +28,7 @@ import (
 // TestReplicationPath puts tiergate between the brokers of a running cluster, operates it, and takes
 // it out again.
 func TestReplicationPath(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	c := launch(t, replication.Options{
 		Version: kafka.Kafka41, Mode: replication.Always, Bypassed: []int32{1, 2},
 		Properties: map[string]string{"replica.lag.time.max.ms": "10000"},

@@ -18,7 +18,7 @@ import (
 
 // TestRemoteLogFaults checks the verdict of tiergate replicas after two ordinary operations.
 func TestRemoteLogFaults(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	c := launch(t, replication.Options{Version: *disksVersionFlag, Mode: replication.Off})
 	c.keepsTopics = true
 	c.run("a replica that was built after retention", builtAfterRetention)

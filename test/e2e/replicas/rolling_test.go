@@ -21,7 +21,7 @@ import (
 // All topics get the same records, and differ in when tiergate prepares them. After each replacement the new replica
 // leads, so the next one is built from it. It must deliver what was written, and what the topic without tiergate does.
 func TestEveryDiskInTurn(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	const brokers, partitions = 3, 8
 	seed := cmp.Or(*seedFlag, rand.Uint64())
 	t.Logf("-seed %d", seed)

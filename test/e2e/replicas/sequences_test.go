@@ -29,7 +29,7 @@ var sequencesFlag = flag.Int("sequences", 6, "how many random sequences TestSequ
 // TestSequencesOfFaults draws each kind of fault on its own, with a random beginning and end, while replicas are
 // added. Each sequence runs in both modes and with Kafka alone. proxy/replica simulates many more.
 func TestSequencesOfFaults(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	c, seed := launchPair(t, kafka.Kafka41), cmp.Or(*seedFlag, rand.Uint64())
 	t.Logf("-seed %d", seed)
 	for i := range *sequencesFlag {

@@ -31,7 +31,7 @@ const (
 // TestBrokerStopsWithItsProxy runs the commands of the drop-in for node 2, in place of systemd. Node 3 has no proxy,
 // and shows what Kafka does alone. Node 1 follows both, and min.insync.replicas is 1.
 func TestBrokerStopsWithItsProxy(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	for _, version := range stand.Repeats(kafka.Kafka41, kafka.Kafka39, kafka.Kafka44) {
 		t.Run(version, func(t *testing.T) {
 			c := launch(t, replication.Options{

@@ -15,7 +15,7 @@ import (
 
 // TestRemoteLogsThatCannotBeChecked has the two kinds of cluster in which tiergate replicas passes without that check.
 func TestRemoteLogsThatCannotBeChecked(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	passes := func(t *testing.T, version string, properties map[string]string, cause string) {
 		c := launch(t, replication.Options{Version: version, Mode: replication.Off, Brokers: 1, Properties: properties})
 		c.keepsTopics = true

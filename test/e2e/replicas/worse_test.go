@@ -78,11 +78,11 @@ func (c *pair) in(mode replication.Mode, name string, test func(c *pair)) {
 
 // TestNotWorseThanKafka has what tiergate must leave alone, and what it must not hold up.
 func TestNotWorseThanKafka(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	c := launchPair(t, kafka.Kafka41)
 	c.in(replication.Requested, "a follower restarts without epochs", restartWithoutEpochs)
 	c.in(replication.Always, "slow storage", slowStorage)
-	if stand.Includes(stand.Release) {
+	if stand.Includes(stand.Suite) {
 		c.in(replication.Always, "silent storage", silentStorage)
 	}
 }
@@ -243,11 +243,11 @@ func (c *pair) awaitEach(all []*partition) {
 	}
 }
 
-var slowFlag = flag.Int("slow", 100, "how many replicas are built from slow storage for a release")
+var slowFlag = flag.Int("slow", 100, "how many replicas are built from slow storage in the suite tier")
 
 func slowStorage(c *pair) {
 	n := int32(16)
-	if stand.Includes(stand.Release) {
+	if stand.Includes(stand.Suite) {
 		n = int32(*slowFlag)
 	}
 	all := c.backlog(n)

@@ -25,7 +25,7 @@ const (
 )
 
 func TestS3(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	l := launch(t)
 	l.createTopic(busy, steady, replaced)
 	l.createTopic(idle, steady, replaced)

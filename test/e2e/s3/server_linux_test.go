@@ -147,6 +147,6 @@ type outage struct {
 }
 
 var outages = []outage{
-	{"S3 is down", stand.Release, func(l *s3Lab) { l.server.process.Kill() }, (*s3Lab).startServer, overdue.CopiesFail},
-	{"S3 is frozen", stand.CI, func(l *s3Lab) { l.server.process.Signal(syscall.SIGSTOP) }, func(l *s3Lab) { l.server.process.Signal(syscall.SIGCONT) }, ""},
+	{"S3 is down", stand.Suite, func(l *s3Lab) { l.server.process.Kill() }, (*s3Lab).startServer, overdue.CopiesFail},
+	{"S3 is frozen", stand.Release, func(l *s3Lab) { l.server.process.Signal(syscall.SIGSTOP) }, func(l *s3Lab) { l.server.process.Signal(syscall.SIGCONT) }, ""},
 }

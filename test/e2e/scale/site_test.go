@@ -42,10 +42,10 @@ const (
 
 // TestMonitorAtScale judges the verdicts on whole leaders by the segment files of real brokers.
 func TestMonitorAtScale(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	s := newSite(t)
 	t.Run("one metadata replica", s.testSingleReplica)
-	if !stand.Includes(stand.Release) {
+	if !stand.Includes(stand.Suite) {
 		return
 	}
 	s.replicateMetadata(t)

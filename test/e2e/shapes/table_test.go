@@ -145,7 +145,7 @@ func (c *cell) returnToNode() {
 const cellsAtOnce = 24
 
 func TestTable(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	if !stand.BrokersWanted() {
 		t.Skip("fails beside the other packages of `go test ./...`: run `make test-shapes`")
 	}

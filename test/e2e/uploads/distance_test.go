@@ -27,7 +27,7 @@ func distantUsers() []user {
 		{name: "mbit6", bandwidth: 6 * mbit},
 		{name: "quota900", quota: 900_000},
 	}
-	if !stand.Includes(stand.Release) {
+	if !stand.Includes(stand.Suite) {
 		return some
 	}
 	return append(some,

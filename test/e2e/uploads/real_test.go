@@ -52,7 +52,7 @@ type fleet struct {
 }
 
 func TestUploadsOfRealBrokers(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	f := newFleet(t)
 	t.Run("one broker is silent", f.testSilentBroker)
 	t.Run("timestamps in the future", f.testKept)

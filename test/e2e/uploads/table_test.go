@@ -29,11 +29,11 @@ const copyQuota, copyBytesPerSecond = "remote.log.manager.copy.max.bytes.per.sec
 // Every cause of late uploads happens at the same time as its healthy twins, and is then repaired as tiergate advises.
 // All that tiergate says meanwhile is compared with the segment files.
 //
-// For a release, Kafka has its own interval between copies, and each row gets first looks of its own.
+// In the suite tier, Kafka has its own interval between copies, and each row gets first looks of its own.
 func TestLateUploads(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	copyInterval := 5 * time.Second
-	if stand.Includes(stand.Release) {
+	if stand.Includes(stand.Suite) {
 		copyInterval = 30 * time.Second
 	}
 	for _, v := range stand.Repeats(*version, kafka.Kafka39, kafka.Kafka44) {
@@ -62,7 +62,7 @@ func (tb *table) play() {
 	tb.wantPendingBytes(monitor)
 	tb.awaitHeadline(server, `partitions are overdue, by up to \d+ minutes`)
 
-	if stand.Includes(stand.Release) {
+	if stand.Includes(stand.Suite) {
 		tb.lookAtEachRow()
 		tb.buyTime()
 	}

@@ -43,7 +43,7 @@ type untilLab struct {
 
 // TestUntilUploaded compares `offsets --until-uploaded` with the files in remote storage.
 func TestUntilUploaded(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	for seed, version := range []string{kafka.Kafka38, kafka.Kafka39, kafka.Kafka41, kafka.Kafka44} {
 		t.Run(version, func(t *testing.T) {
 			l := newUntilLab(t, version)
@@ -256,7 +256,7 @@ func (l *untilLab) sumUp(all []*history) {
 // TestUploadedRecipes runs the programs of docs/clients.md that find out whether an offset is uploaded. For a while after its
 // restart, a leader returns no offset for -6, although records are pending.
 func TestUploadedRecipes(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	l := stand.NewLab(t)
 	l.LaunchBrokers(kafka.Options{Version: kafka.Kafka41, TieredStorage: kafka.TieredStorageOn, JVM: stand.QuietJava()})
 	configs := stand.TieredConfigs(stand.SegmentConfigs(l.SegmentKey(), untilSegmentBytes), map[string]string{"local.retention.bytes": "1"})

@@ -22,7 +22,7 @@ import (
 // that a listener has ports for. Requests for controllers go through the brokers; the
 // controller's own id and address, which a few responses carry, are no broker's.
 func TestIsolatedController(t *testing.T) {
-	stand.Tier(t, stand.CI)
+	stand.Tier(t, stand.Release)
 	stand.NeedBrokers(t)
 	for _, version := range stand.Repeats(kafka.Kafka41, kafka.Kafka43) {
 		t.Run(version, func(t *testing.T) {

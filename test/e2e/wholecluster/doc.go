@@ -11,6 +11,6 @@
 // One cluster goes the whole way: it is 4.1.1, is upgraded node by node while clients
 // work, and is 4.3.0 in the end, where the native response to -6 is there to compare with.
 //
-// TestClientsResume has a cluster of its own, and is in the release tier. Its clients start while tiergate refuses, hides or
+// TestClientsResume has a cluster of its own, and is in the suite tier. Its clients start while tiergate refuses, hides or
 // withholds something, and must continue by themselves when the cause is gone. states_test.go lists those states.
 package wholecluster

@@ -26,6 +26,9 @@ func TestMain(m *testing.M) {
 		fmt.Println(stand.LeftOut)
 		os.Exit(m.Run())
 	}
+	if !stand.Includes(stand.Release) {
+		os.Exit(m.Run()) // The earlier tiers need none of the clients.
+	}
 	os.Exit(run(m))
 }
 

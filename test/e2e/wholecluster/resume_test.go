@@ -55,7 +55,7 @@ func (c cast) only(roles ...string) {
 
 // TestClientsResume starts clients in every state in which tiergate refuses, hides or withholds something.
 func TestClientsResume(t *testing.T) {
-	stand.Tier(t, stand.Release)
+	stand.Tier(t, stand.Suite)
 	w := startWhole(t, t.Context())
 	w.prepareResume(t, t.Context())
 	for _, state := range states {

@@ -37,7 +37,7 @@ func (n Namespace) Main(run func() int) int {
 		fmt.Fprintln(os.Stdout, LeftOut)
 		return 0
 	}
-	if err := netns.Check(n.Programs...); err != nil && os.Getenv("CI") != "true" && !Includes(Release) {
+	if err := netns.Check(n.Programs...); err != nil && os.Getenv("CI") != "true" && !Includes(Suite) {
 		fmt.Fprintln(os.Stdout, "the tests in a network namespace are left out:", err)
 		return 0
 	}

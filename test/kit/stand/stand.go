@@ -64,7 +64,7 @@ func Build(dir string, flags ...string) error {
 }
 
 // Binary is the path of the binary after Build.
-func Binary() string { return os.Getenv(gate.BinaryEnv) }
+func Binary() string { return gate.Given() }
 
 // Brokers launches a cluster for a test and closes it when the test ends.
 func Brokers(tb testing.TB, options kafka.Options) *kafka.Cluster {

@@ -5,9 +5,9 @@ package stand
 
 import "testing"
 
-// Suite is a pointer to a struct that embeds a Lab or a Base by value. With an embedded pointer, a copy of the struct
+// based is a pointer to a struct that embeds a Lab or a Base by value. With an embedded pointer, a copy of the struct
 // would share its test with the original.
-type Suite[S any] interface {
+type based[S any] interface {
 	*S
 	base() *Base
 }
@@ -20,7 +20,7 @@ func (b *Base) Run(name string, test func(*testing.T)) bool {
 }
 
 // Subtest runs a subtest on the same brokers, with a shallow copy of the suite. It reports whether the subtest has passed.
-func Subtest[S any, P Suite[S]](suite P, name string, test func(P)) bool {
+func Subtest[S any, P based[S]](suite P, name string, test func(P)) bool {
 	return suite.base().Run(name, func(t *testing.T) {
 		sub := *suite
 		P(&sub).base().T = t
@@ -29,7 +29,7 @@ func Subtest[S any, P Suite[S]](suite P, name string, test func(P)) bool {
 }
 
 // Stage is Subtest, and ends the parent test after a failure, which leaves the brokers in an unknown state.
-func Stage[S any, P Suite[S]](suite P, name string, test func(P)) {
+func Stage[S any, P based[S]](suite P, name string, test func(P)) {
 	if !Subtest(suite, name, test) {
 		suite.base().T.FailNow()
 	}

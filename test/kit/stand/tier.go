@@ -14,18 +14,24 @@ import (
 // A Level is a tier of tests. Each includes the ones before it.
 type Level int
 
-// These are the tiers. No test names Night, which only adds repeats: see Repeats.
-// KafkaAlone is for tests that assert how Kafka behaves without tiergate. Only `make suite-kafka` includes it, and
-// their names begin with TestKafkaAlone.
+// These are the tiers.
 const (
+	// Quick is for `make test`.
 	Quick Level = iota
+	// CI is for `make check`.
 	CI
+	// Release is for `make release-check`.
 	Release
+	// Suite is for `make suite-NAME`.
+	Suite
+	// Night only adds repeats, so no test names it: see Repeats.
 	Night
+	// KafkaAlone is for tests that assert how Kafka behaves without tiergate. Only `make suite-kafka` includes it, and
+	// their names begin with TestKafkaAlone.
 	KafkaAlone
 )
 
-var tierNames = []string{"quick", "ci", "release", "night", "kafka"}
+var tierNames = []string{"quick", "ci", "release", "suite", "night", "kafka"}
 
 // Tier skips a test or subtest unless this run includes its tier. Outside test/e2e, a test without it is Quick.
 func Tier(tb testing.TB, tier Level) {
@@ -35,10 +41,10 @@ func Tier(tb testing.TB, tier Level) {
 	}
 }
 
-// Includes reports whether this run includes a tier. TEST_TIER names the last one. Without it, that is CI.
+// Includes reports whether this run includes a tier. TEST_TIER names the last one. Without it, that is Release.
 // It panics for an unknown name, since a typo must not leave tests out.
 func Includes(tier Level) bool {
-	name := cmp.Or(os.Getenv("TEST_TIER"), tierNames[CI])
+	name := cmp.Or(os.Getenv("TEST_TIER"), tierNames[Release])
 	last := slices.Index(tierNames, name)
 	if last < 0 {
 		panic(fmt.Sprintf("TEST_TIER is %q, want one of %q", name, tierNames))

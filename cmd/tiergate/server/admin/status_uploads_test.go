@@ -17,6 +17,7 @@ import (
 	"tiergate/cmd/tiergate/server/status"
 	"tiergate/test/kit/chromium"
 	"tiergate/test/kit/reserved"
+	"tiergate/test/kit/stand"
 	"tiergate/upstream/monitor"
 	"tiergate/upstream/monitor/overdue"
 )
@@ -306,6 +307,7 @@ func pageHandler(of round, problems ...string) http.HandlerFunc {
 
 // Neither the page nor a table scrolls sideways, on a laptop, a tablet or a phone.
 func TestLongNamesFit(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	tab := chromium.Start(t)
 	server := reserved.NewServer(t, pageHandler(outage().round, longestName+"-0 has a problem"))
 	defer server.Close()

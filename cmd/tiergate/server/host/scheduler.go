@@ -16,7 +16,7 @@ import (
 // internals of the runtime. Add a version when TestOnlySysmonIsSlow and the tests of proxy/reactor pass with it.
 var testedGo = []string{"go1.27"}
 
-// without names a part of the tuning that this build leaves out. Only `make tuning` sets it, to measure that part.
+// without names a part of the tuning that this build leaves out. Only `make measure-tuning` sets it, to measure that part.
 var without string
 
 // checkGo returns an error unless a result of runtime.Version is of testedGo.

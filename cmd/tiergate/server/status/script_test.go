@@ -11,10 +11,12 @@ import (
 
 	"tiergate/test/kit/chromium"
 	"tiergate/test/kit/reserved"
+	"tiergate/test/kit/stand"
 )
 
 // The script keeps the page true, and keeps what the reader has done with it.
 func TestScript(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	tab := chromium.Start(t)
 	var current atomic.Pointer[Page]
 	server := reserved.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
