@@ -7,6 +7,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"reflect"
 	"testing"
 	"time"
 )
@@ -33,7 +34,7 @@ func TestUsed(t *testing.T) {
 func TestWhatTiergateWroteCountsUntilKafkaHasRun(t *testing.T) {
 	s := files{metaFile: ""}.open(t)
 	_, err := s.Dirs[0].Add(sample)
-	if err := errors.Join(err, s.MarkHeldBack(nil)); err != nil {
+	if err := errors.Join(err, s.MarkHeldBack(Hold{})); err != nil {
 		t.Fatal(err)
 	}
 	s.Close()
@@ -50,5 +51,21 @@ func TestWhatTiergateWroteCountsUntilKafkaHasRun(t *testing.T) {
 	}
 	if _, held := s.HeldBack(); held || !s.Used() || pd.Prepared() {
 		t.Errorf("afterwards: held %t, used %t, prepared %t", held, s.Used(), pd.Prepared())
+	}
+}
+
+// Released versions have written these files, and read those of later versions after a rollback.
+func TestTextOfAHold(t *testing.T) {
+	const first = "tiergate prepare has held this broker back, because its start would lose a partition.\n"
+	const empty = "The cluster knew none of the topics on this disk.\n"
+	for text, want := range map[string]Hold{
+		"": {},
+		"TIERGATE_RESTORE=true\nTIERGATE_CHECKED=2,3":                    {OlderVariables: []string{"TIERGATE_RESTORE=true", "TIERGATE_CHECKED=2,3"}},
+		empty + "A run without --protect has written this.":              {EmptyCluster: true, ByHand: true},
+		empty + "The broker was already held back.\nTIERGATE_ELECT=true": {EmptyCluster: true, Earlier: true, OlderVariables: []string{"TIERGATE_ELECT=true"}},
+	} {
+		if got := parseHold(first + text); !reflect.DeepEqual(got, want) || want.text() != first+text {
+			t.Errorf("%q is read as %+v, and %+v is written as %q", text, got, want, want.text())
+		}
 	}
 }

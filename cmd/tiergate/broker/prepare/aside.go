@@ -5,7 +5,6 @@ package prepare
 
 import (
 	"context"
-	"slices"
 
 	"tiergate/cmd/tiergate/broker/placement"
 	"tiergate/cmd/tiergate/broker/policy"
@@ -22,21 +21,6 @@ func (j *judgment) isEndangered() bool {
 	f := j.facts
 	isPartOfRestore := f.Restore && (f.DiscardLocal || f.Local.FirstRecord >= f.Local.End)
 	return j.leader >= 0 && j.Action == recovery.SetAside && !isPartOfRestore
-}
-
-// letsBrokerStart reports whether a start follows a run whose work has ended with that error.
-func (r *run) letsBrokerStart(failure error) bool {
-	o := r.options
-	holds := func(j *judgment) bool { return j.Hold || j.isAbandoned() }
-	switch {
-	case !r.judged, r.postponed, r.latched && failure != nil:
-		return false
-	case o.BestEffort:
-		return true
-	case r.result.HeldBack, r.keptOut, slices.ContainsFunc(r.judgments, holds):
-		return false
-	}
-	return failure == nil || o.Protect
 }
 
 // setAsideEndangered also works after the end of --timeout, since --protect then starts the broker.

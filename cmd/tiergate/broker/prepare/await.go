@@ -13,6 +13,7 @@ import (
 
 	"tiergate/cmd/tiergate/broker/placement"
 	"tiergate/cmd/tiergate/broker/prepare/outcome"
+	"tiergate/cmd/tiergate/broker/recovery"
 	"tiergate/internal/output"
 	"tiergate/internal/program"
 )
@@ -54,7 +55,7 @@ func (s *site) describeQuorum(ctx context.Context) placement.Quorum {
 // a whole cluster starts, the intact brokers go first. In a new cluster, it returns nil without a connection.
 func (s *site) awaitBroker(ctx context.Context) error {
 	o := s.options
-	needsCheck := o.Protect && (!s.disk.used || s.disk.heldBack) && !s.dirs.Running && !o.acceptsEveryLoss()
+	needsCheck := o.Protect && (!s.disk.used || s.disk.mark != recovery.NoMark) && !s.dirs.Running && !o.acceptsEveryLoss()
 	for {
 		err := s.connect(ctx)
 		if !needsCheck && s.findsNewCluster(ctx, err) {
@@ -73,7 +74,7 @@ func (s *site) awaitBroker(ctx context.Context) error {
 			return s.explainWait(err)
 		}
 		why := "may have lost its logs"
-		if s.disk.stranger {
+		if s.disk.mark == recovery.EmptyClusterMark {
 			why = "is kept out of an empty cluster"
 		}
 		s.display.progress("connecting", 0, 1, fmt.Sprintf(

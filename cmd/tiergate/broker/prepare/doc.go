@@ -8,7 +8,7 @@
 //
 //	Options   flags and variables          options.go, variables.go
 //	run       the order of the steps       run.go, result.go, recoveryresult.go
-//	          for a stopped broker         stopped.go, recover.go, latch.go, protect.go, termination.go
+//	          for a stopped broker         stopped.go, recover.go, start.go, protect.go, termination.go
 //	          for a plan                   planned.go, reassignment.go, leftovers.go
 //	site      the disk and the cluster     site.go, open.go, await.go, metadata.go, cordon.go
 //	gatherer  facts for package recovery   judge.go, remotelog.go, others.go, followers.go, groups.go, coordinators.go,
@@ -16,6 +16,7 @@
 //	decider   where replicas start         decide.go, keep.go; policy and proxy/replica have the rules
 //	writer    directories and elections    write.go, restore.go, aside.go, elect.go
 //
+// recovery.DecideStart alone says whether the broker may start. The exit code, the latch and the mark of a hold follow from that.
 // A run ends with the data of package outcome, from which package advice chooses the steps, and package render words the text.
 //
 // # A prepared directory

@@ -54,28 +54,8 @@ func (r *run) exit(code int, err error) error {
 	return &program.Exit{Code: code, Err: err}
 }
 
-// protectUnjudged is for a run that failed before it could judge all logs. The broker is held back if an earlier run has
-// held it back, if its disk is new and another broker must start first, or if it has no log
+// holdMissingLogs is for a run that failed before it could judge all logs. It holds the broker back if that has no log
 // of a partition that it may lead.
-func (r *run) protectUnjudged(err error) {
-	isOpen := r.result != nil
-	if !isOpen {
-		r.result = newResult(-1)
-	}
-	if r.broker != nil {
-		r.result.Node = r.broker.ID
-	}
-	if r.dirs == nil || r.dirs.Running {
-		return
-	}
-	if (r.disk.heldBack || r.mustAwaitBroker(err)) && !r.options.acceptsEveryLoss() {
-		r.result.HeldBack = true
-	}
-	if isOpen {
-		r.holdMissingLogs()
-	}
-}
-
 func (r *run) holdMissingLogs() {
 	known := map[lookup.Partition]bool{}
 	for _, j := range r.judgments {
@@ -94,27 +74,5 @@ func (r *run) holdMissingLogs() {
 		j.facts.Unclean = true
 		j.Decision = recovery.Decide(j.facts)
 		r.judgments = append(r.judgments, j)
-	}
-}
-
-// markHeldBack keeps a hold in force for later runs that cannot reach the cluster. A supervisor retries a broker for hours,
-// and one failed attempt must not let it start.
-func (r *run) markHeldBack() {
-	if r.dirs == nil || r.dirs.Running || r.options.DryRun {
-		return
-	}
-	held := r.result != nil && r.result.HeldBack
-	isSafe := r.judged && !r.result.IsStranger
-	var err error
-	switch {
-	case r.keptOut && (!r.options.BestEffort || r.dirs.Latched()): // Kafka refuses a latch, also after --best-effort.
-		err = r.markStranger()
-	case r.options.BestEffort, !held && (isSafe || r.options.acceptsEveryLoss()):
-		err = r.dirs.ClearHeldBack()
-	case r.options.Protect && held && (r.disk.heldBack || !r.awaitsStop):
-		err = r.dirs.MarkHeldBack(r.options.stale)
-	}
-	if err != nil {
-		r.display.note(fmt.Sprintf("The log directory does not record whether the broker is held back: %v", err))
 	}
 }

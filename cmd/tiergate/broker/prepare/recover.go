@@ -51,7 +51,7 @@ func (r *run) recoverLogs(ctx context.Context) error {
 
 // carryOut changes the logs, unless a later run must do that. It leaves the endangered logs to the end of the run.
 func (r *run) carryOut(ctx context.Context, all judgments) error {
-	r.postponed = r.mustPostpone()
+	r.postponed = r.startFacts(recovery.WorkComplete).MustPostpone()
 	for _, j := range all {
 		j.postponed = r.postponed || j.isEndangered()
 	}

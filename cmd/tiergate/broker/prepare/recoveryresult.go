@@ -17,11 +17,7 @@ import (
 func sumJudgments(res *outcome.Outcome, all judgments) {
 	slices.SortFunc(all, func(a, b *judgment) int { return a.Compare(b.Partition) })
 	for _, j := range all {
-		if j.isAbandoned() {
-			j.abandon()
-		}
 		res.Judgments = append(res.Judgments, judgmentOf(j))
-		res.HeldBack = res.HeldBack || j.Hold
 		switch {
 		case j.Action == recovery.Restore:
 			res.Restored = append(res.Restored, restoredOf(j))

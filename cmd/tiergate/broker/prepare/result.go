@@ -73,8 +73,17 @@ func (r *run) sum() []policy.Planned {
 }
 
 // finish completes the result, and prints it. end says how the work has ended.
-func (r *run) finish(end string) {
+func (r *run) finish(end string, start recovery.StartDecision) {
+	if r.result == nil {
+		r.result = newResult(-1)
+	}
 	res := r.result
+	if r.broker != nil {
+		res.Node = r.broker.ID
+	}
+	res.HeldBack = start.HeldBack
+	res.KeptOut = start.State == recovery.EmptyCluster
+	res.IsStranger = res.KeptOut || r.found != recovery.SilentCluster && r.found != recovery.OwnCluster
 	res.Plan = r.sum()
 	sumJudgments(res, r.judgments)
 	for _, g := range r.groups {
@@ -85,7 +94,7 @@ func (r *run) finish(end string) {
 		res.BeyondRemote = nil // Not every log was compared.
 	}
 	res.Postponed = r.postponed
-	r.sumLatch()
+	r.writeLatch(start)
 	res.NotCompared = r.allUncompared()
 	res.Dropped = r.allDropped()
 	res.Cluster = r.clusterState()
@@ -163,7 +172,7 @@ func (r *run) sumSite() {
 	res := r.result
 	o := r.options
 	res.Options = outcome.Options{
-		HasPlan: len(o.Plan) > 0, Restore: o.Restore, Protect: o.Protect, Elect: o.Elect, InPod: o.inPod(), MayLatch: o.mayLatch(),
+		HasPlan: len(o.Plan) > 0, Restore: o.Restore, Protect: o.Protect, Elect: o.Elect, InPod: o.inPod(), MayLatch: o.startFlags().MayLatch(),
 		DiscardLocal: o.DiscardLocal, AcceptLoss: o.AcceptLoss, CommandConfig: o.CommandConfig, Command: o.command(),
 	}
 	res.Pod = podOf(o)

@@ -13,6 +13,7 @@ import (
 
 	"tiergate/cmd/tiergate/broker/prepare/outcome"
 	"tiergate/cmd/tiergate/broker/prepare/render"
+	"tiergate/cmd/tiergate/broker/recovery"
 	"tiergate/internal/output"
 	"tiergate/internal/program"
 	"tiergate/upstream/lookup"
@@ -41,14 +42,10 @@ type run struct {
 	earlierDrops []outcome.Dropped
 	// groups would miss records of a restored partition.
 	groups []groupAhead
-	// latched means that the run has found a latch, and lifted that it has removed one, or would have in a dry run.
-	latched, lifted bool
+	// found is how the cluster relates to the disk.
+	found recovery.Cluster
 	// postponed means that the run changes no log, because a restore holds the broker back.
 	postponed bool
-	// keptOut means that the node must not join an empty cluster, which its disk records.
-	keptOut bool
-	// awaitsStop means that the node may start once the leader of an empty cluster has stopped.
-	awaitsStop bool
 	// result is nil until the broker is open. summary is its text, and wayOut the part that ends a hold.
 	result          *outcome.Outcome
 	summary, wayOut string
@@ -61,30 +58,25 @@ func newRun(s *site) *run {
 // run returns the exit code, and an error that has not been printed yet.
 func (r *run) run(stop program.Stop) (code int, err error) {
 	defer r.close()
-	defer r.markHeldBack()
 	failure := r.work(stop)
 	end, err := endOf(stop.Soon, failure)
-	if unlatchErr := r.unlatch(end); unlatchErr != nil {
-		end, err = endOf(stop.Soon, errors.Join(failure, unlatchErr))
+	facts := r.lastStartFacts(end, err)
+	start := recovery.DecideStart(facts)
+	if latchErr := r.removeLatch(start); latchErr != nil {
+		end, err = endOf(stop.Soon, errors.Join(failure, latchErr))
+		facts.IsLatched = r.dirs.Latched() // Only the last sync may have failed.
+		facts.LatchIsStuck = true
+		start = recovery.DecideStart(facts)
 	}
-	r.recallStranger()
-	if r.options.Protect && !r.judged {
-		r.protectUnjudged(err)
-	}
+	defer r.changeMark(start)
+
 	// A latch or an empty cluster outlasts a failure, so the operator must learn of it, and of the ways out.
-	isBarred := r.keptOut || r.latched && !r.dirs.Running
-	if isBarred && r.result == nil {
-		r.result = newResult(r.broker.ID)
-	}
-	if r.keptOut {
-		r.result.IsStranger = true
-		r.result.KeptOut = true
-	}
-	hasNews := isBarred || r.result != nil && (end != outcome.EndFailed || len(r.candidates)+len(r.judgments)+len(r.result.Removed) > 0)
+	outlasts := start.State == recovery.EmptyCluster || facts.WasLatched && facts.Stopped
+	hasNews := outlasts || r.result != nil && (end != outcome.EndFailed || len(r.candidates)+len(r.judgments)+len(r.result.Removed) > 0)
 	if !hasNews && !r.options.Protect {
 		return exitCodes[end], err
 	}
-	r.finish(end)
+	r.finish(end, start)
 	return exitCodes[r.result.End], err
 }
 
@@ -104,14 +96,14 @@ func (r *run) work(stop program.Stop) error {
 	}
 	r.releaseStranger()
 	if err := r.awaitBroker(stop.Soon); err != nil {
-		if r.latched && r.quorum == nil && !r.options.acceptsEveryLoss() {
+		if r.disk.latched && r.quorum == nil && !r.options.acceptsEveryLoss() {
 			r.askControllers(stop.Soon) // The steps depend on whether the latch keeps the quorum down.
 		}
 		return err
 	}
 
 	r.result = newResult(r.broker.ID)
-	r.findStranger(stop.Soon)
+	r.found = r.findStranger(stop.Soon)
 	if r.metadata == nil {
 		r.judged = true // The cluster is new, or another one.
 		return nil
@@ -120,7 +112,8 @@ func (r *run) work(stop program.Stop) error {
 		return r.planned(stop, plan)
 	}
 	failure := r.stopped(stop.Soon)
-	if !r.letsBrokerStart(failure) {
+	end, _ := endOf(stop.Soon, failure)
+	if !r.startFacts(workOf(end)).MaySetAside() {
 		return failure
 	}
 	return errors.Join(failure, r.setAsideEndangered(stop.Soon))

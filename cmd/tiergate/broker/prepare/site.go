@@ -13,6 +13,7 @@ import (
 	"tiergate/cmd/tiergate/broker/brokerfile"
 	"tiergate/cmd/tiergate/broker/logdir"
 	"tiergate/cmd/tiergate/broker/placement"
+	"tiergate/cmd/tiergate/broker/recovery"
 	"tiergate/internal/program"
 	"tiergate/upstream/lookup"
 )
@@ -46,24 +47,28 @@ type site struct {
 
 // disk is what the log directories were like before the run changed them.
 type disk struct {
-	used, allNew, crashed, heldBack bool
-	// stranger means that the broker is held back because its cluster knew none of its topics.
-	stranger bool
+	used, allNew, crashed, latched bool
+	mark                           recovery.Mark
 	// missing are the partitions whose log is known to be gone.
 	missing map[lookup.Partition]bool
 }
 
 func examine(dirs *logdir.Set) disk {
-	lines, held := dirs.HeldBack()
-	return disk{
-		used: dirs.Used(), allNew: dirs.AllNew(), crashed: dirs.Crashed(), heldBack: held,
-		stranger: slices.Contains(lines, strangerLine), missing: dirs.Missing(),
+	d := disk{used: dirs.Used(), allNew: dirs.AllNew(), crashed: dirs.Crashed(), missing: dirs.Missing()}
+	if hold, held := dirs.HeldBack(); hold.EmptyCluster {
+		d.mark = recovery.EmptyClusterMark
+	} else if held {
+		d.mark = recovery.HeldMark
 	}
+	return d
 }
+
+// isStopped reports whether the log directories are open, and no broker runs on them.
+func (s *site) isStopped() bool { return s.dirs != nil && !s.dirs.Running }
 
 // isOrdinaryStart reports whether only proof of a loss may delay the broker.
 func (s *site) isOrdinaryStart() bool {
-	return s.options.Protect && !s.options.Restore && s.disk.used && !s.disk.heldBack
+	return s.options.Protect && !s.options.Restore && s.disk.used && s.disk.mark == recovery.NoMark
 }
 
 // trusts reports whether an empty or absent log of a partition is taken for normal.

@@ -14,6 +14,7 @@ import (
 
 	"tiergate/cmd/tiergate/broker/placement"
 	"tiergate/cmd/tiergate/broker/prepare/outcome"
+	"tiergate/cmd/tiergate/broker/recovery"
 	"tiergate/codec"
 	"tiergate/internal/output"
 	"tiergate/upstream/lookup"
@@ -26,17 +27,6 @@ import (
 // an ACL hides, look the same. And it must have most of the voters, because the others can otherwise go on without it.
 // A smaller empty cluster is a danger only while its leader runs, so that holds the node back without a mark.
 
-// These lines are in the mark of a hold.
-const (
-	// strangerLine gives its reason. Without it, a later run that reaches no broker would advise a start as a controller,
-	// which destroys the metadata too. So every kind of run writes and reads it.
-	strangerLine = "The cluster knew none of the topics on this disk."
-	// earlierHoldLine means that the broker was held back for its partitions before that.
-	earlierHoldLine = "The broker was already held back."
-	// byHandLine means that no run with --protect has recorded which variables are older than the hold.
-	byHandLine = "A run without --protect has written this."
-)
-
 // acceptsMetadataLoss reports whether the node may join an empty cluster. A pattern for topics must not allow that by
 // accident, so only the exact name counts.
 func (o *Options) acceptsMetadataLoss() bool {
@@ -45,36 +35,42 @@ func (o *Options) acceptsMetadataLoss() bool {
 
 // findStranger compares the disk with the cluster that has responded. It drops a cluster that is proven to be another
 // one, since that says nothing about the logs.
-func (r *run) findStranger(ctx context.Context) {
+func (r *run) findStranger(ctx context.Context) recovery.Cluster {
 	if !r.isStranger() {
-		return
+		return recovery.OwnCluster
 	}
 	c := r.takeCensus(ctx)
 	defer c.close()
 	if r.turnToOwnCluster(c) {
-		return
+		return recovery.OwnCluster
 	}
 
-	isProven := r.disk.stranger || r.provesStranger(ctx)
-	if r.latched && !isProven && r.isAssigned() {
-		return // The restore is for those replicas, and the disk has only topics that were deleted before.
-	}
+	isMarked := r.disk.mark == recovery.EmptyClusterMark
+	isProven := isMarked || r.provesStranger(ctx)
 	// After a restore has begun, the topics are not deleted on purpose.
-	isOther := isProven || r.latched
-	// A node that is only a broker often has few topics, and their deletion is no reason for a warning.
-	r.result.IsStranger = isOther || r.broker.IsController() || c.hasShorterLog()
-	if !isOther || r.options.acceptsMetadataLoss() {
-		return
+	isOther := isProven || r.disk.latched
+	switch {
+	case r.disk.latched && !isProven && r.isAssigned():
+		return recovery.OwnCluster // The restore is for those replicas, and the disk has only topics that were deleted before.
+	case !isOther && !r.broker.IsController() && !c.hasShorterLog():
+		return recovery.OwnCluster // A node that is only a broker often has few topics, and their deletion is no reason for a warning.
+	case !isOther, r.options.acceptsMetadataLoss():
+		return recovery.DoubtfulCluster
 	}
 
-	// A mark stays if only some of the nodes that it was about still respond.
-	r.keptOut = r.disk.stranger || c.hasLostMajority()
-	if !r.keptOut && c.isRead {
-		r.result.EmptyMinority = c.emptyNodes()
-		r.awaitsStop = c.isLedByVoter()
-	}
-	r.result.HeldBack = r.options.Protect && (r.keptOut || r.disk.heldBack || r.awaitsStop)
 	r.metadata = nil
+	// A mark stays if only some of the nodes that it was about still respond.
+	if isMarked || c.hasLostMajority() {
+		return recovery.EmptyMajority
+	}
+	if !c.isRead {
+		return recovery.EmptyMinority
+	}
+	r.result.EmptyMinority = c.emptyNodes()
+	if c.isLedByVoter() {
+		return recovery.EmptyLeader
+	}
+	return recovery.EmptyMinority
 }
 
 // isAssigned reports whether the cluster has replicas on this node. An empty cluster has none, since the node has not
@@ -115,30 +111,27 @@ func (s *site) turnToOwnCluster(c *census) bool {
 
 // releaseStranger ends a hold for an empty cluster at the operator's request. An earlier hold stays in force.
 func (r *run) releaseStranger() {
-	if !r.disk.stranger || r.dirs.Running || !r.options.acceptsMetadataLoss() {
+	if r.disk.mark != recovery.EmptyClusterMark || r.dirs.Running || !r.options.acceptsMetadataLoss() {
 		return
 	}
-	lines, _ := r.dirs.HeldBack()
-	r.disk.stranger = false
-	r.disk.heldBack = slices.Contains(lines, earlierHoldLine)
+	hold, _ := r.dirs.HeldBack()
+	r.disk.mark = recovery.NoMark
+	if hold.Earlier {
+		r.disk.mark = recovery.HeldMark
+	}
 
 	var err error
 	switch {
 	case r.options.DryRun:
-	case r.disk.heldBack:
-		err = r.dirs.MarkHeldBack(slices.DeleteFunc(lines, func(line string) bool { return line == strangerLine || line == earlierHoldLine }))
+	case hold.Earlier:
+		hold.EmptyCluster = false
+		hold.Earlier = false
+		err = r.dirs.MarkHeldBack(hold)
 	default:
 		err = r.dirs.ClearHeldBack()
 	}
 	if err != nil {
 		r.display.note(fmt.Sprintf("The log directory still records that the node is kept out of an empty cluster: %v", err))
-	}
-}
-
-// recallStranger goes by the mark if no cluster has responded.
-func (r *run) recallStranger() {
-	if r.result == nil && r.disk.stranger {
-		r.keptOut = !r.dirs.Running && !r.options.acceptsMetadataLoss()
 	}
 }
 
@@ -161,20 +154,19 @@ func (s *site) findsNewCluster(ctx context.Context, connectErr error) bool {
 
 // markStranger records that the node must stay out of the cluster.
 func (r *run) markStranger() error {
-	lines, held := r.dirs.HeldBack()
-	reasons := []string{strangerLine}
-	if held && !r.disk.stranger || slices.Contains(lines, earlierHoldLine) {
-		reasons = append(reasons, earlierHoldLine)
-	}
+	hold, held := r.dirs.HeldBack()
 	switch {
 	case r.options.Protect:
-		lines = r.options.stale
-	case r.disk.stranger:
+		hold.OlderVariables = r.options.stale
+		hold.ByHand = false
+	case hold.EmptyCluster:
 		return nil
 	case !held:
-		lines = []string{byHandLine}
+		hold.ByHand = true
 	}
-	return r.dirs.MarkHeldBack(append(reasons, lines...))
+	hold.Earlier = hold.Earlier || held && !hold.EmptyCluster
+	hold.EmptyCluster = true
+	return r.dirs.MarkHeldBack(hold)
 }
 
 // isStranger reports whether the node's disk has topics, none of which the first response has.

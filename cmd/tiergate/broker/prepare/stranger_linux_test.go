@@ -303,7 +303,7 @@ func heldVoterScene(t *testing.T) *scene {
 	dirs, err := logdir.Open(s.dirs, logdir.Write)
 	stand.Must(t, err)
 	defer dirs.Close()
-	stand.Must(t, dirs.MarkHeldBack(nil))
+	stand.Must(t, dirs.MarkHeldBack(logdir.Hold{}))
 	return s
 }
 

@@ -41,8 +41,9 @@ func (o *Options) variables() (set []string) {
 
 // admitVariables applies the variables that count, and keeps the others in o.stale.
 func (o *Options) admitVariables(dirs *logdir.Set, note func(string)) {
-	older, held := dirs.HeldBack()
-	held = held && !slices.Contains(older, byHandLine)
+	hold, held := dirs.HeldBack()
+	held = held && !hold.ByHand
+	older := hold.OlderVariables
 	// If a hold cannot be recorded, all variables count. Otherwise nothing could end that hold.
 	if all := o.variables(); o.Protect && !held && len(all) > 0 && (o.DryRun || dirs.CanMark()) {
 		older = all

@@ -3,6 +3,7 @@
 
 // Package recovery decides what happens to one replica of a stopped broker: whether it is restored from remote storage,
 // and whether the broker may start. It has no I/O. This comment is the whole argument for its safety.
+// DecideStart sums up the replicas, the disk's marks and the flags in one state of the broker: see Start.
 //
 // X is the offset after the last upload. The local log is what Kafka will have after it has loaded the directory. For example,
 // Kafka ignores a directory with another topic's id, and after an unclean shutdown it truncates a log at the first damaged batch.
