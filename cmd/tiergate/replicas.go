@@ -17,7 +17,8 @@ func (c *ReplicasCmd) Help() string {
 	return `Requests the offsets of every replica of the topics with remote storage, and prints one line per replica: ` +
 		`whether it is in sync, the offsets of its log start, local start and end, its lag in records, and its state. ` +
 		`It also compares the uploads with __remote_log_metadata, which needs READ on that topic. ` +
-		`Each broker reads one record from remote storage. If READ on the topics is denied or the configuration has monitor.without_read, or after a timeout or a quota, ` +
+		`Each broker reads one record from remote storage, and a broker that has just started gets time for that. ` +
+		`If READ on the topics is denied, the configuration has monitor.without_read, or the read gets no records under a quota, ` +
 		`the output says that remote storage was not read, and the exit code does not change. ` +
 		`Problems come first, with what to do. The command changes nothing, and needs no proxy.
 
@@ -27,7 +28,7 @@ States:
     unreadable    its remote segments or their metadata are gone, or its broker fails to read them
     inconsistent  as leader it stalls read_committed consumers, or gives them aborted records (needs --read)
     suspect       its log start is above the leader's, it counts records as uploaded that are not, or remote storage has a newer history
-    unknown       it could not be checked: its broker is down, it is offline, or a permission is missing
+    unknown       it could not be checked: its broker is down, it is offline, a permission is missing, or remote storage was not read
     building      it cannot be checked yet: it is not in sync, and is empty or has yet to download the leader epochs
     intact        it has the leader epochs of the whole log, and the remote log has all that it counts as uploaded
 

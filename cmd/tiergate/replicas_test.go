@@ -23,6 +23,7 @@ import (
 
 func wantReplicas(t *testing.T, cluster *sim.Cluster, args []string, wantCode int, want ...string) {
 	t.Helper()
+	cluster.ServeFromFollowers()
 	out, code := runCommand(t, append([]string{"replicas", "-b", cluster.Addresses()[0]}, args...)...)
 	rest, found := out, true
 	for i := 0; i < len(want) && found; i++ {
@@ -81,11 +82,6 @@ func TestReplicasWithoutDescribeConfigs(t *testing.T) {
 func TestReplicasReadThroughOneNode(t *testing.T) {
 	t.Parallel()
 	cluster := startSim(t, sim.Options{Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled})
-	for topic, partitions := range map[string]int32{"orders": 3, "payments": 2} {
-		for p := range partitions {
-			cluster.Kfake().SetFollowers(topic, p, []int32{0, 1, 2})
-		}
-	}
 	wantReplicas(t, cluster, []string{"--node", "1", "--read", "--sample", "2"}, program.ExitOK,
 		"the cluster has no topic __remote_log_metadata, so the brokers use another", "READ\nclicks ", " ok\norders ", " skipped\norders ", " -\npayments ", " ok\n",
 		"The remote log of 7 partitions was not checked.\n7 replicas on node 1: 7 intact; 0 not in sync. Reads of remote storage: 2 ok, 0 failed, 1 skipped.\n")
@@ -214,7 +210,16 @@ func TestReplicasThatAreNotInSync(t *testing.T) {
 	}
 }
 
-// Without --read, each broker reads one record, and only an error of remote storage is a problem.
+func TestReplicasReadsAnotherReplicaAfterAReassignment(t *testing.T) {
+	t.Parallel()
+	cluster := startSim(t, sim.Options{Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled})
+	cluster.Kfake().ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		return failedFetch(req, kerr.NotLeaderForPartition), nil, true // This applies to one request only.
+	})
+	wantReplicas(t, cluster, nil, program.ExitOK, "Remote storage has delivered a record through the nodes 0, 1, 2.\n", "21 intact")
+}
+
+// Without --read, each broker reads one record, and only a denial or a quota excuses a failure.
 func TestReplicasReadsOneRecord(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -228,19 +233,17 @@ func TestReplicasReadsOneRecord(t *testing.T) {
 			"PROBLEM: node 1 cannot read remote storage for 1 replica", "through the nodes 0, 2. It was not read through node 1.\n", "1 unreadable, 20 intact",
 		}},
 		"lost metadata": {kerr.OffsetOutOfRange, 3, program.ExitIncomplete, []string{"finds no metadata", "add --read --sample 21."}},
-		"a timeout": {kerr.RequestTimedOut, 1, program.ExitOK, []string{
-			"WARNING: remote storage was not read through node 1, so a wrong bucket or key would not be noticed: REQUEST_TIMED_OUT", "21 intact",
+		"a failed disk": {kerr.KafkaStorageError, 1, program.ExitIncomplete, []string{
+			"PROBLEM: unknown state of 1 replica on node 1: remote storage was not read: KAFKA_STORAGE_ERROR", "1 unknown, 20 intact",
+		}},
+		"a denial": {kerr.TopicAuthorizationFailed, 2, program.ExitOK, []string{
+			"WARNING: remote storage was not read through node 1, so a wrong bucket or key would not be noticed: that needs READ", "21 intact",
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var reads atomic.Int32
 			cluster := startSim(t, sim.Options{Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled})
-			for _, topic := range sim.SampleTopics() {
-				for p := range topic.Partitions {
-					cluster.Kfake().SetFollowers(topic.Name, int32(p), []int32{0, 1, 2})
-				}
-			}
 			cluster.Kfake().ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
 				cluster.Kfake().KeepControl()
 				if cluster.Kfake().CurrentNode() != 1 {
@@ -261,8 +264,12 @@ func TestReplicasReadsOneRecord(t *testing.T) {
 			defer stop()
 			out := &tables{most: 3, word: "Remote storage has delivered a record through the nodes 0, ", stop: stop}
 			run([]string{"replicas", "-b", cluster.Addresses()[0], "--watch", "--every", "100ms"}, program.Stop{Soon: ctx, Now: ctx}, out, io.Discard)
-			if got := reads.Load(); got != c.reads {
-				t.Errorf("node 1 got %d Fetch requests for three tables, want %d\n%s", got, c.reads, out)
+			want := c.reads
+			if name == "a failed disk" {
+				want *= 3 // A read without a result is repeated for each table.
+			}
+			if got := reads.Load(); got != want {
+				t.Errorf("node 1 got %d Fetch requests for three tables, want %d\n%s", got, want, out)
 			}
 		})
 	}

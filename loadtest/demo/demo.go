@@ -52,7 +52,7 @@ func Run(ctx context.Context, o Options) error {
 	}
 	defer cluster.Close()
 	d := &demo{cluster: cluster, topics: topics, out: o.Out, monitor: o.Pace > 0}
-	d.letFollowersServe()
+	d.cluster.ServeFromFollowers()
 	if err := d.hangCopy(); err != nil {
 		return err
 	}
@@ -192,17 +192,4 @@ func (d *demo) move(step int) error {
 		}
 	}
 	return d.cluster.RecordUploads()
-}
-
-// letFollowersServe lets every replica respond to a consumer, as brokers do. `tiergate replicas` reads through followers.
-func (d *demo) letFollowersServe() {
-	var nodes []int32
-	for node := range int32(len(d.cluster.Addresses())) {
-		nodes = append(nodes, node)
-	}
-	for _, topic := range d.topics {
-		for p := range int32(len(topic.Partitions)) {
-			d.cluster.Kfake().SetFollowers(topic.Name, p, nodes)
-		}
-	}
 }

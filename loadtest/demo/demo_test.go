@@ -180,7 +180,7 @@ func TestDemoLogsMove(t *testing.T) {
 // Somebody who tries `tiergate replicas` on the demo gets no false alarm.
 func TestDemoRecordsItsUploads(t *testing.T) {
 	d, _ := startDemo(t)
-	d.letFollowersServe()
+	d.cluster.ServeFromFollowers()
 	for step := range 2 * uploadEvery {
 		if err := d.move(step); err != nil {
 			t.Fatal(err)

@@ -28,6 +28,7 @@
 // Options.Transactions finds replicas that disagree about a transaction (transactions.go). Options.RemoteLog finds remote
 // segments that Kafka counts as uploaded although they are gone (uploads.go, gaps.go). repair.go has the remedies.
 //
-// Options.Probe is the cheapest form of Options.Read (probe.go). Options.Elections judges partitions without a leader
-// (leaderless.go), and Options.Repeats outlasts leader changes (again.go). Without options, a survey reads no record.
+// Options.Probe is the cheapest form of Options.Read (probe.go), and Options.Patience lets both outlast a broker's start
+// (patience.go). Options.Elections judges partitions without a leader (leaderless.go), and Options.Repeats outlasts leader
+// changes (again.go). Without options, a survey reads no record.
 package survey

@@ -29,7 +29,7 @@ func (p *Partition) adoptUploadedEnd(earlier *Partition) {
 }
 
 // adoptReads gives intact replicas the outcome that their probe has in Options.Earlier. A restart of the broker, which can
-// repair its plug-in, ends that outcome if a survey sees the broker down.
+// repair its plug-in, ends that outcome if a survey sees the broker down. A read that has left the replica Unknown is repeated.
 func (s *survey) adoptReads(all []*Partition) {
 	for _, p := range all {
 		i, found := slices.BinarySearchFunc(s.opts.Earlier, p, compare)
@@ -38,7 +38,7 @@ func (s *survey) adoptReads(all []*Partition) {
 		}
 		for _, r := range p.Replicas {
 			then := s.opts.Earlier[i].Replica(r.Node)
-			if then == nil || !then.wasRead() || r.State != Intact {
+			if then == nil || !then.wasRead() || then.State == Unknown && then.Read == ReadUnknown || r.State != Intact {
 				continue
 			}
 			r.Read, r.ReadErr = then.Read, then.ReadErr

@@ -11,10 +11,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/internal/program"
 	"tiergate/upstream/lookup"
 )
 
-// maxProbes bounds how often a broker's replica is chosen: once, after a denial, and after leader changes.
+// maxProbes bounds how often a broker's replica is chosen: once, after a denial, and after reassignments and leader changes.
 const maxProbes = 4
 
 // probe has each broker read one remote batch. It is the last step of a survey, since a silent plug-in or a quota blocks
@@ -30,6 +31,7 @@ func (s *survey) probe(ctx context.Context, all []*Partition) {
 	}
 
 	var permissions map[string]kmsg.MetadataResponseTopic
+	metElection := false
 	for round := 1; len(open) > 0; round++ {
 		chosen := map[int32]*trial{}
 		byNode := map[int32][]*trial{}
@@ -37,22 +39,35 @@ func (s *survey) probe(ctx context.Context, all []*Partition) {
 			chosen[id] = chooseProbe(trials)
 			byNode[id] = []*trial{chosen[id]}
 		}
+		if metElection {
+			_ = program.Sleep(ctx, s.opts.Pause) // Brokers learn of a new leader at different times. If ctx ends, the read fails.
+		}
 		if round > 1 {
 			s.renewEpochs(ctx, chosen)
 		}
 		s.readRemote(ctx, byNode)
 
+		metElection = false
 		for id, t := range chosen {
+			metElection = metElection || hasOtherEpoch(t.err)
 			isDenied := errors.Is(t.err, kerr.TopicAuthorizationFailed)
 			if isDenied && permissions == nil {
 				permissions = s.permissions(ctx)
 			}
+			isGone := errors.Is(t.err, kerr.NotLeaderForPartition) // A reassignment has removed the replica.
 			open[id] = slices.DeleteFunc(open[id], func(other *trial) bool {
+				if isGone {
+					return other.replica == t.replica
+				}
 				topic, isKnown := permissions[other.partition.Topic]
 				return isDenied && (!isKnown || other.partition.Topic == t.partition.Topic || lookup.Denies(topic, kmsg.ACLOperationRead))
 			})
-			if mayPass := isDenied || hasOtherEpoch(t.err); !mayPass || len(open[id]) == 0 || round == maxProbes {
+			if mayPass := isDenied || isGone || hasOtherEpoch(t.err); !mayPass || len(open[id]) == 0 || round == maxProbes {
 				delete(open, id)
+				if t.replica.Read == ReadUnknown && !isDenied && !s.isLimited(t) {
+					t.replica.State, t.replica.Reason = Unknown, NotRead
+					t.replica.Err = t.failure()
+				}
 				continue
 			}
 			t.replica.Read, t.replica.ReadErr = ReadSkipped, nil

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -35,11 +36,11 @@ func TestProbe(t *testing.T) {
 		"a wrong bucket":      {always(failure(kerr.UnknownServerError)), "unreadable read_fails failed", []int64{0, 0, 0}},
 		"no metadata":         {always(failure(kerr.OffsetOutOfRange)), "unreadable no_metadata failed", []int64{0, 0, 0}},
 		"one failure":         {first(func(*cluster) {}, failure(kerr.UnknownServerError)), "intact ok", []int64{0, 0}},
-		"slow, or a quota":    {always(fetched{PreferredReadReplica: -1}), "intact unknown", []int64{0, 0, 0}},
+		"slow storage":        {always(fetched{PreferredReadReplica: -1}), "unknown not_read unknown", []int64{0, 0, 0}},
 		"denied":              {always(failure(kerr.TopicAuthorizationFailed)), "intact unknown", []int64{0}},
-		"it has just started": {always(failure(kerr.ReplicaNotAvailable)), "intact unknown", []int64{0}},
+		"it has just started": {always(failure(kerr.ReplicaNotAvailable)), "unknown not_read unknown", []int64{0}},
 		"an election":         {first(func(c *cluster) { c.epoch++ }, failure(kerr.FencedLeaderEpoch)), "intact ok", []int64{0, 0}},
-		"endless elections":   {always(failure(kerr.FencedLeaderEpoch)), "intact unknown", []int64{0, 0, 0, 0}},
+		"endless elections":   {always(failure(kerr.FencedLeaderEpoch)), "unknown not_read unknown", []int64{0, 0, 0, 0}},
 		"retention":           {first(func(c *cluster) { c.logs[1].DeleteRecords(400) }, failure(kerr.OffsetOutOfRange)), "intact ok", []int64{0, 400}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -73,7 +74,7 @@ func TestProbeThatGetsNoResponse(t *testing.T) {
 			})
 		}
 		all, _ := newSurvey(c.broker(1), broker, Options{Probe: true}).take(t.Context(), []string{"t"})
-		if got, want := statesOf(all[0]), "intact unknown, intact unknown, intact unknown"; got != want {
+		if got, want := statesOf(all[0]), "unknown not_read unknown, unknown not_read unknown, unknown not_read unknown"; got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	})
@@ -118,4 +119,20 @@ func TestProbePrefersAFollower(t *testing.T) {
 	if text := fmt.Sprint(got.partition.id(), got.offsets); text != "t-2 [0]" {
 		t.Errorf("got %s, want the first offset of t-2", text)
 	}
+}
+
+func TestProbeOutlastsABrokerThatLearnsOfAnElectionLate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster()
+		learned := time.Now().Add(2 * time.Second)
+		c.fetch = func(node int32, _ int64) fetched {
+			if node == 3 && time.Now().Before(learned) {
+				return failure(kerr.UnknownLeaderEpoch)
+			}
+			return batch()
+		}
+		if got, want := c.statesWith(t, t.Context(), Options{Probe: true}), "intact ok, intact ok, intact ok"; got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	})
 }

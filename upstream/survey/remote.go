@@ -46,6 +46,9 @@ type trial struct {
 	// err is that of the last try of offsets[0].
 	err   error
 	tries int
+	// rounds does not count those that Options.Patience has added.
+	rounds  int
+	manager managerState
 	// isProbe means that the trial is for Options.Probe.
 	isProbe bool
 }
@@ -73,10 +76,11 @@ func (s *survey) readRemote(ctx context.Context, byNode map[int32][]*trial) {
 		}
 		brokers.Wait()
 		s.ignoreDeleted(ctx, byNode)
-		last := round == maxRounds || ctx.Err() != nil
+		s.askManagers(ctx, byNode)
+		s.askForRemoteQuotas(ctx, byNode)
 		for id, trials := range byNode {
 			trials = slices.DeleteFunc(trials, func(t *trial) bool {
-				over := last || len(t.offsets) == 0 || t.tries == triesPerBatch || t.isFutile() || s.nodes[id].err != nil
+				over := ctx.Err() != nil || len(t.offsets) == 0 || s.nodes[id].err != nil || !s.waitsFor(t) && t.endRound()
 				if over {
 					t.conclude()
 				}
@@ -87,10 +91,20 @@ func (s *survey) readRemote(ctx context.Context, byNode map[int32][]*trial) {
 				delete(byNode, id)
 			}
 		}
+		pause := s.opts.Pause
+		if round >= maxRounds {
+			pause *= 2 // The broker logs each failure with its stack.
+		}
 		if len(byNode) > 0 {
-			_ = program.Sleep(ctx, s.opts.Pause) // If ctx ends, the next round is the last.
+			_ = program.Sleep(ctx, pause) // If ctx ends, the next round is the last.
 		}
 	}
+}
+
+// endRound counts a round, and reports whether the trial has had its tries.
+func (t *trial) endRound() bool {
+	t.rounds++
+	return t.rounds >= maxRounds || t.tries >= triesPerBatch || t.isFutile()
 }
 
 // sample chooses the replicas that each broker reads for Options.Read.
@@ -258,8 +272,9 @@ func (t *trial) conclude() {
 		}
 		return
 	}
+	mayBeStarting := t.manager == managerMayLoad && errors.Is(t.err, kerr.UnknownServerError)
 	switch reason := storageFault(t.err); {
-	case reason != "" && t.tries == triesPerBatch:
+	case reason != "" && t.tries >= triesPerBatch && !mayBeStarting:
 		r.State, r.Reason = Unreadable, reason
 	case t.isProbe:
 		r.Read, r.ReadErr = ReadUnknown, t.err
@@ -268,13 +283,17 @@ func (t *trial) conclude() {
 		r.State, r.Reason = Unknown, NotRead
 	}
 	r.Read = ReadFailed
-	r.Err = fmt.Errorf("offset %d: %w", t.offsets[0], t.err)
+	r.Err = t.failure()
 }
+
+func (t *trial) failure() error { return fmt.Errorf("offset %d: %w", t.offsets[0], t.err) }
 
 // explainFailedReads blames the metadata topic where it is offline. A broker that has started meanwhile has not loaded the
 // metadata of its remote segments, and its errors look like those of the plug-in.
 func (s *survey) explainFailedReads(ctx context.Context, all []*Partition) {
-	failed := func(r *Replica) bool { return r.Read == ReadFailed && !errors.Is(r.Err, kerr.TopicAuthorizationFailed) }
+	failed := func(r *Replica) bool {
+		return (r.Read == ReadFailed || r.Reason == NotRead) && !errors.Is(r.Err, kerr.TopicAuthorizationFailed)
+	}
 	partitions := having(all, failed)
 	if len(partitions) == 0 {
 		return

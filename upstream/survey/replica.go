@@ -101,7 +101,8 @@ const (
 	ReadOK Read = "ok"
 	// ReadFailed: it is Unreadable, or Unknown for NotRead.
 	ReadFailed Read = "failed"
-	// ReadUnknown: Options.Probe got no batch, for a cause that says nothing about the plug-in. The replica stays Intact.
+	// ReadUnknown: Options.Probe got no batch, for a cause that says nothing about the plug-in. After a denial or with a
+	// quota the replica stays Intact, and otherwise it is Unknown for NotRead.
 	ReadUnknown Read = "unknown"
 	// ReadSkipped: it is not in the sample.
 	ReadSkipped Read = "skipped"

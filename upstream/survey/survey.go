@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -51,9 +52,12 @@ type Options struct {
 	Read bool
 	// Sample is the most replicas that one broker reads. Default: DefaultSample.
 	Sample int
-	// Probe has each broker fetch one batch that is only in remote storage. Only an error of remote storage changes a State.
-	// Read includes it.
+	// Probe has each broker fetch one batch that is only in remote storage. A read that is denied, or that a quota holds
+	// back, changes no State. Read includes it.
 	Probe bool
+	// Patience is how long after the survey's beginning Read and Probe go on for a broker that may still be loading its
+	// metadata, or whose storage is slow. Default: each read has three tries.
+	Patience time.Duration
 	// Transactions compares what the replicas of a partition tell a read_committed consumer. It needs READ on the
 	// topics, and costs each broker a Fetch without records.
 	Transactions bool
@@ -106,6 +110,12 @@ type survey struct {
 	clusterID string
 	// sampled has the number of replicas that each broker has read for Options.Read before the present examination.
 	sampled map[int32]int
+	// patientUntil is the end of Options.Patience.
+	patientUntil time.Time
+	// throttled has the ids of the brokers that have reported a client quota. Several goroutines write to it.
+	throttled sync.Map
+	// hasRemoteQuota says for the brokers that were asked whether they limit their downloads.
+	hasRemoteQuota map[int32]bool
 }
 
 func newSurvey(cluster kmsg.Requestor, broker func(int32) kmsg.Requestor, opts Options) *survey {
@@ -119,7 +129,8 @@ func newSurvey(cluster kmsg.Requestor, broker func(int32) kmsg.Requestor, opts O
 	if opts.Sample <= 0 {
 		opts.Sample = DefaultSample
 	}
-	s := &survey{opts: opts, broker: broker, nodes: map[int32]*node{}}
+	s := &survey{opts: opts, nodes: map[int32]*node{}, patientUntil: time.Now().Add(opts.Patience), hasRemoteQuota: map[int32]bool{}}
+	s.broker = func(id int32) kmsg.Requestor { return s.notingThrottles(id, broker(id)) }
 	s.cluster = requestor(func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 		opts.OnRequest()
 		return cmp.Or(s.besideSilent(), cluster).Request(ctx, req)

@@ -120,6 +120,22 @@ func (c *Cluster) SetReplica(name string, index, nodeID int32, log *tierlog.Log)
 	})
 }
 
+// ServeFromFollowers lets every broker serve a consumer's Fetch of the present topics, as the followers of Kafka do.
+// Without it, only leaders serve one.
+func (c *Cluster) ServeFromFollowers() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var nodes []int32
+	for node := range int32(len(c.kfake.ListenAddrs())) {
+		nodes = append(nodes, node)
+	}
+	for _, t := range c.topics {
+		for p := range t.partitions {
+			c.kfake.SetFollowers(t.name, int32(p), nodes)
+		}
+	}
+}
+
 // MoveLeader makes a node the leader of a partition, in a new leader epoch.
 func (c *Cluster) MoveLeader(name string, index, nodeID int32) error {
 	return c.withPartition(name, index, func(t *topic, _ *partition) error {

@@ -46,6 +46,7 @@ func newScene(t *testing.T, r release) *scene {
 	stand.Must(t, err)
 	bounded.Cleanup(t, cluster.Close)
 	stand.Must(t, cluster.RecordUploads())
+	cluster.ServeFromFollowers()
 	ports, err := kafka.FreePorts(8)
 	stand.Must(t, err)
 	s := &scene{folder: t.TempDir(), admin: kafka.Loopback(ports[0]), bootstrap: kafka.Loopback(ports[1]), partial: kafka.Loopback(ports[2])}

@@ -156,7 +156,7 @@ func (c *bucketLab) watchReadsOnce() {
 
 func (c *bucketLab) slowStorage() {
 	c.Must(c.downloads.SetDownloads(2, cluster.CopyFault{Delay: 20 * time.Second}))
-	c.plain(0, []string{"WARNING: remote storage was not read through node 2", "6 intact"})
+	c.plain(2, []string{"unknown state of 1 replica on node 2: remote storage was not read", "1 unknown, 5 intact"}, "--timeout", "12s")
 	c.Must(c.downloads.SetDownloads(2, cluster.CopyFault{}))
 }
 

@@ -181,6 +181,10 @@ func (r row) why() string {
 	case r.Reason == survey.NotRead && errors.Is(r.Err, kerr.ReplicaNotAvailable):
 		return "remote storage was not read: " + sentence(errors.Unwrap(r.Err)) + ". " +
 			"After its start, a broker can need five minutes before it reads remote storage. Wait, and run this command again."
+	case r.Reason == survey.NotRead && errors.Is(r.Err, kerr.UnknownServerError):
+		return "remote storage was not read: " + sentence(errors.Unwrap(r.Err)) + ". " +
+			"The broker may still be loading the metadata of its remote segments. Wait, and run this command again. " +
+			"If the broker has been running for five minutes, its log has the cause."
 	case r.Reason == survey.NotRead:
 		return "remote storage was not read: " + sentence(errors.Unwrap(r.Err)) + ". " +
 			"Run this command again, with a longer --timeout if necessary."

@@ -56,12 +56,12 @@ func (r report) probes() string {
 	return text
 }
 
-// inconclusiveProbes returns a warning for each cause of reads that say nothing about the broker's plug-in.
+// inconclusiveProbes returns a warning for each denial or quota that has kept a broker from reading.
 func (r report) inconclusiveProbes() (lines []string) {
 	var causes []string
 	nodes := map[string][]int32{}
 	for _, one := range r.rows {
-		if one.Read != survey.ReadUnknown {
+		if one.Read != survey.ReadUnknown || one.isProblem() {
 			continue
 		}
 		cause := sentence(one.ReadErr)

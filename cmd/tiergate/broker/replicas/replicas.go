@@ -37,7 +37,7 @@ type Options struct {
 	Read             bool          `help:"Read the oldest and the newest batch that is only in remote storage for a sample of each broker's replicas, and compare the replicas' transactions. Needs READ on the topics."`
 	Sample           int           `default:"10" placeholder:"N" help:"Maximum number of replicas that --read reads through one broker (${default})."`
 	JSON             bool          `name:"json" help:"Print one JSON object per line, one line per replica."`
-	Timeout          time.Duration `default:"30s" help:"Timeout of the whole command (${default}); with --watch, of each table. A broker gets a sixth of it for each response."`
+	Timeout          time.Duration `default:"30s" help:"Timeout of the whole command (${default}); with --watch, of each table. A broker gets a sixth of it for each response, and two thirds to become ready for a read of remote storage."`
 	Watch            bool          `help:"Keep printing the replicas until Ctrl-C."`
 	Every            time.Duration `default:"5s" help:"Time between two tables with --watch (${default})."`
 
@@ -150,6 +150,7 @@ func (c *Options) request(ctx context.Context, client *bootstrap.Client, earlier
 		Timeout: c.Timeout / 6, Node: c.Node, OnProgress: onProgress,
 		Read: c.Read, Sample: c.Sample, Probe: !client.WithoutRead, Transactions: c.Read, RemoteLog: true, Earlier: earlier,
 		Elections: true, Repeats: repeats,
+		Patience: c.Timeout * 2 / 3, // With --read, other checks follow the wait.
 	}
 	seen, err := offsets.Topics(ctx, client, c.Topic)
 	if err != nil {
