@@ -116,6 +116,7 @@ Examples:
     tiergate prepare /etc/kafka/server.properties -b kafka-1:9091 --dry-run
     tiergate prepare /etc/kafka/server.properties -b kafka-1:9091
     tiergate prepare /etc/kafka/server.properties -b kafka-1:9091 --protect
+    tiergate prepare /etc/kafka/server.properties -b kafka-1:9091 --protect --topic '*'
     tiergate prepare /etc/kafka/server.properties --plan reassignment.json
     tiergate prepare /etc/kafka/server.properties -b kafka-1:9091 --restore
     tiergate prepare /etc/kafka/server.properties -b kafka-1:9091 --restore --checked 2,3,4
@@ -146,6 +147,7 @@ func (c *PrepareCmd) Appendix() string {
     diverged_segment         a remote segment has records that an election lost
     metadata_unread          __remote_log_metadata was not read within 2 minutes
                              and half of what was left of --timeout
+    only_protected           --protect without --topic lets no replica skip
     kept_local               --keep-local keeps all that could be skipped
     no_leader                the partition has no leader
     eligible_leader          --replace: Kafka may still elect this replica

@@ -11,7 +11,7 @@ image: ""
 imagePullPolicy: "" # for prepare, the default is IfNotPresent
 
 # Adds `tiergate prepare` as an init container to the brokers' pods in the release's namespace, so
-# that a broker with a new volume skips what is in remote storage. docs/kubernetes.md has the steps.
+# that no broker starts if that would lose a partition. docs/kubernetes.md has the steps.
 prepare:
   # How the brokers are deployed. Empty: no pod is changed.
   # strimzi: by the Strimzi operator, 0.49 or later.
@@ -29,7 +29,8 @@ prepare:
   # Set it if a start script computes node.id from the pod's name: the node id of the pod with index 0.
   firstNodeId: null
   timeout: 1m # the longest time for which tiergate runs
-  extraArgs: [] # more flags of `tiergate prepare`, e.g. [--keep-local=6h]
+  # More flags of `tiergate prepare`. By default it only protects. With ["--topic=*"], new replicas also skip what is uploaded.
+  extraArgs: []
   # What changes the pods. kubernetes: a MutatingAdmissionPolicy. kyverno: a MutatingPolicy of Kyverno.
   engine: kubernetes
 

@@ -15,6 +15,7 @@ spec:
             - --image=apache # or confluent, or bitnami; for any other image, the path of server.properties instead
             - --bootstrap-servers=kafka:9094 # the brokers' Service, and their inter-broker port
             - --protect # the broker starts whatever went wrong, unless its start would lose a partition
+            # - --topic=* # lets the replicas of these topics skip what is uploaded: see docs/skipping.md
             - --termination-log=/dev/termination-log # `kubectl describe pod` shows the result
             - --timeout=1m
           # Replace these with the envFrom and env of the broker's container.

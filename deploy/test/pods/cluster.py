@@ -79,8 +79,10 @@ class PodTest(unittest.TestCase):
 
     @classmethod
     def install_prepare(cls, name: str, a_broker: Object) -> None:
-        """Installs the chart with an example, and waits until its policy applies to a broker's pod."""
-        (cls.shell.folder / "my-prepare.yaml").write_text(example(name))
+        """Installs the chart with an example that lets all replicas skip, and waits until its policy applies to a broker's pod."""
+        values = yaml.safe_load(example(name))
+        values["prepare"]["extraArgs"] = ["--topic=*"]
+        (cls.shell.folder / "my-prepare.yaml").write_text(yaml.safe_dump(values))
         cls.follow("Install")
         create = "kubectl -n kafka create --dry-run=server -o json -f -"
         wait_for("the policy applies", lambda: "tiergate-prepare" in cls.shell.run(create, json.dumps(a_broker)))

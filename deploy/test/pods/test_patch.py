@@ -14,7 +14,8 @@ class PatchTest(StatefulSetTest):
         manifests = self.manifests()
         manifests[-1]["spec"]["replicas"] = 0
         self.apply(*manifests)
-        (self.shell.folder / "my-init-container.yaml").write_text((ROOT / "deploy/prepare/init-container.yaml").read_text())
+        patch = (ROOT / "deploy/prepare/init-container.yaml").read_text()
+        (self.shell.folder / "my-init-container.yaml").write_text(patch.replace("# - --topic=*", "- --topic=*"))
         self.follow("Clusters without MutatingAdmissionPolicy")
         self.shell.run("kubectl -n kafka scale statefulset kafka --replicas 3")
         self.wait_until_ready()

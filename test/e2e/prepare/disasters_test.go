@@ -154,9 +154,9 @@ func (r *round) snapshot(node int32) {
 	}
 }
 
-// startProtected starts a node as the drop-in for systemd does.
+// startProtected starts a node as the drop-in for systemd does, with skips for all topics.
 func (r *round) startProtected(node int32) {
-	prepared := r.prepare(node, 0, "--protect").Prepared
+	prepared := r.prepare(node, 0, "--protect", "--topic=*").Prepared
 	for _, h := range r.all {
 		if start := find(prepared, h.prepared.name).Start; start > 0 {
 			h.note("%d skips to %d", node, start)

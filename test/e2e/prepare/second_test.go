@@ -144,7 +144,7 @@ func (h *twins) excuseChangesBelowSkip() {
 
 // protect runs prepare before a start, which no history may hold back.
 func (r *round) protect(node int32, flags ...string) judged {
-	res := r.judgeLogs(node, append(flags, "--protect")...)
+	res := r.judgeLogs(node, append(flags, "--protect", "--topic=*")...)
 	if res.HeldBack {
 		r.T.Fatalf("node %d is held back: %+v", node, res)
 	}

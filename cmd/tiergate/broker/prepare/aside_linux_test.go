@@ -114,6 +114,7 @@ func TestASetAsideAfterAFailure(t *testing.T) {
 		s.followsShortLeader()
 		s.logs[lookup.Partition{Topic: "payments"}] = usualLog()
 		s.Protect = protect
+		s.Topic = []string{"*"}
 		s.write(s.dirs[0]+"/log-start-offset-checkpoint", []byte("damaged\n"))
 		if _, out := s.run(t.Context()); !strings.Contains(out, `"end":"failed"`) || s.directory() != want {
 			t.Errorf("--protect %t: the directory is %q after:\n%s", protect, s.directory(), out)

@@ -77,8 +77,10 @@ func (d *decider) applyPolicy(c *candidate) {
 	switch {
 	case c.why == policy.NotKnown && c.Leader < 0:
 		c.why = outcome.NoLeader
-	case c.why == policy.NotKnown:
+	case c.why == policy.NotKnown: // The leader may have just died, and the partition must then be judged.
 		c.again = true
+	case d.options.onlyProtects() && c.why != policy.InSync && c.why != policy.NotTiered:
+		c.why = outcome.OnlyProtected
 	case c.why == policy.NoUploadKnown: // a leader that has just started knows of none for up to 30 s
 		c.again = c.LocalStart > c.LogStart || c.LeaderBytes > c.Config.SegmentBytes
 	}

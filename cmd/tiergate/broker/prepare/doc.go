@@ -35,7 +35,8 @@
 //
 // # --protect
 //
-// On a disk that Kafka has used, a broker that Kafka may elect is held back in these cases:
+// No replica skips unless --topic selects its topic. On a disk that Kafka has used, a broker that Kafka may elect is held
+// back in these cases:
 //
 //   - Remote storage has records that the log lacks. Its metadata is read for at most 5 s.
 //   - The log is empty, and a running replica has records.

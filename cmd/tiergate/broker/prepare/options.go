@@ -33,7 +33,7 @@ type Options struct {
 	Replace              bool          `help:"Also replace logs of a stopped broker that are far behind. Kafka deletes them."`
 	DryRun               bool          `help:"Print what would be prepared, and change nothing."`
 	KeepLocal            Keep          `placeholder:"SIZE|TIME" help:"Copy at least so much of each partition, as in 10GiB or 6h, so that recent reads stay local."`
-	Topic                []string      `short:"t" placeholder:"TOPIC" help:"Only these topics are prepared, by name or with * and ?; may be repeated. Default: all."`
+	Topic                []string      `short:"t" placeholder:"TOPIC" help:"Only these topics are prepared, by name or with * and ?; may be repeated. Default: all, but with --protect no replica skips."`
 	ExcludeTopic         []string      `placeholder:"TOPIC" help:"These topics are left to Kafka; may be repeated."`
 	MinSaving            policy.Size   `default:"1MiB" placeholder:"SIZE" help:"A partition is prepared only if that saves so much (${default})."`
 	TrustMetadataManager bool          `help:"Let replicas skip although the cluster has another metadata manager, whose data tiergate cannot check."`
@@ -47,7 +47,7 @@ type Options struct {
 	DiscardLocal []string `group:"Partitions that have lost their replicas" placeholder:"TOPIC[:N]" help:"With --restore: set these logs aside, although they have records that only this disk has. Also TIERGATE_DISCARD_LOCAL."`
 	AcceptLoss   []string `group:"Partitions that have lost their replicas" placeholder:"TOPIC[:N]" help:"Let the broker start, although that can lose records of these partitions. Also TIERGATE_ACCEPT_LOSS."`
 
-	Protect        bool   `group:"Before every start" help:"Exit with 0 after any failure, except with 2 if a start would lose a partition, and with 64 for an invalid flag. For init containers and ExecStartPre."`
+	Protect        bool   `group:"Before every start" help:"Exit with 0 after any failure, except with 2 if a start would lose a partition, and with 64 for an invalid flag. A replica skips only if --topic selects its topic. For init containers and ExecStartPre."`
 	BestEffort     bool   `group:"Before every start" help:"Exit with 0 whatever went wrong, also if a start would lose a partition."`
 	TerminationLog string `group:"Before every start" placeholder:"FILE" help:"Write the result to this file too, in at most 2,048 bytes, and give advice that fits a pod."`
 
@@ -69,6 +69,9 @@ var (
 func (o *Options) policy() policy.Policy {
 	return policy.Policy{Topics: o.Topic, Excluded: o.ExcludeTopic, MinSaving: int64(o.MinSaving)}
 }
+
+// onlyProtects reports whether no replica may skip. A skip has risks of its own, which whoever installs a guard has not accepted.
+func (o *Options) onlyProtects() bool { return o.Protect && len(o.Topic) == 0 }
 
 // flagsFor returns what the operator has allowed for a partition.
 func (o *Options) flagsFor(p lookup.Partition) recovery.Flags {

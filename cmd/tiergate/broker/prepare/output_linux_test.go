@@ -233,6 +233,7 @@ var outputCases = map[string]struct {
 	}},
 	"pod-outage-before-saving": {code: 2, atOnce: true, change: func(s *scene) {
 		s.replicas = []int32{self}
+		s.Topic = []string{"*"}
 		justStarted := usualLog()
 		justStarted.pending = 0
 		s.logs[lookup.Partition{Topic: "payments"}] = justStarted

@@ -98,6 +98,7 @@ func TestKeptLogOf200(t *testing.T) {
 	t.Run("beside a leader", func(t *testing.T) {
 		s := newScene(t)
 		s.hasDiskOf200("kept")
+		s.Topic = []string{"*"}
 		kept := func() map[string]string {
 			files := s.files()
 			maps.DeleteFunc(files, func(path, _ string) bool { return !strings.Contains(path, "/tiergate-kept-") })

@@ -329,6 +329,7 @@ const (
 	NotUploaded     policy.Reason = "not_in_remote_storage"
 	DivergedSegment policy.Reason = "diverged_segment"
 	MetadataUnread  policy.Reason = "metadata_unread"
+	OnlyProtected   policy.Reason = "only_protected"
 	KeptLocal       policy.Reason = "kept_local"
 	MayLead         policy.Reason = "eligible_leader"
 	HasPartitionDir policy.Reason = "has_folder"

@@ -249,6 +249,7 @@ func Command(words ...string) string { return shell.Indent + shell.Line(words...
 var sentences = map[policy.Reason]string{
 	outcome.NoLeader:                                   "it has no leader",
 	outcome.LeaderDamaged:                              "its leader lacks the leader epochs of the remote log; \"tiergate replicas\" shows the repair",
+	outcome.OnlyProtected:                              "with --protect, a replica skips only if --topic selects its topic",
 	outcome.KeptLocal:                                  "--keep-local keeps all that it would copy",
 	outcome.MayLead:                                    "Kafka may elect this replica, so its log stays",
 	outcome.HasPartitionDir:                            "the broker has a directory for it",
