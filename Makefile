@@ -38,10 +38,12 @@ build: ## static binaries: bin/tiergate and bin/tiergate-loadtest
 demo: build ## -6 through the proxy, on a simulated cluster; needs Go only
 	@bin/tiergate-loadtest demo --tiergate bin/tiergate
 
+# The quick tests leave room for others beside them. The slow ones of a later tier need both cores.
+BESIDE := --beside=real-main,test-repo
 # Go's cache of results does not notice a variable that is read before the tests begin, as these are.
 test: export REUSE_RESULTS = $(if $(CI)$(TEST_TIER)$(filter-out 1,$(RAPID_SEED))$(RAPID_CHECKS),,1)
 test: test-tools ## the quick tests of what has changed; needs JDK 25 and Maven
-	@$(call tier,quick) .ci/steps --beside=real-main,test-repo unit vet
+	@$(call tier,quick) .ci/steps $(if $(TEST_TIER),real-main test-repo,$(BESIDE)) unit vet
 
 unit: test-tools ## the tests that need Go only, including the slow ones
 	@$(call tier,ci) $(GO_ONLY) $(LONGEST) ./loadtest/load $$($(UNIT))

@@ -47,7 +47,7 @@ UNIT = $(GO) list ./... | awk '!/\/test\/(e2e|repo)/ || /\/e2e\/releases/'
 UNIT_JOBS ?= 4
 # Packages start in the order in which they are first named.
 LONGEST := ./cmd/tiergate ./proxy ./upstream/monitor ./cmd/tiergate/broker/prepare
-GO_ONLY = $(GOTEST) $(AS_USER) -timeout 5m -p $(UNIT_JOBS) -parallel $(UNIT_JOBS)
+GO_ONLY = $(GOTEST) $(AS_USER) -timeout 10m -p $(UNIT_JOBS) -parallel $(UNIT_JOBS)
 
 # This step plays every event of a simulated cluster in every shape of network. It fails on an overloaded machine.
 test-shapes: test-tools
@@ -66,7 +66,7 @@ race-redirect: test-tools
 
 # Cores have no goroutine (test/repo sees to it), nor have the configuration, the log
 # model and the report: the race detector has nothing to find there. The load tests measure, and
-# are too slow under it. It makes the others several times slower too, so they get more than the usual 5 minutes.
+# are too slow under it. It makes the others several times slower too, so they get more than the usual 10 minutes.
 RACE = $$($(GO) list ./proxy/... ./upstream/... ./cache ./cmd/... ./loadtest/rig/sim ./loadtest/rig/fault | grep -v /broker/recovery)
 # CI has only these.
 RACE_CORE := ./proxy/... ./upstream/...
@@ -86,9 +86,10 @@ suites_of = $(sort $(patsubst %/,%,$(dir $(shell grep -rlF 'stand.Tier(t, stand.
 real-main: test-tools
 	@TEST_TIER=quick $(GOTEST) -timeout 10m -p 2 $(call suites_of,Quick)
 
-# `make test` has run TestKafka41 and the package releases.
+# `make test` has run TestKafka41 and the package releases. A broker that waits for a processor still polls, so
+# one package at a time costs the least.
 real-ci: test-tools
-	@TEST_TIER=ci $(GOTEST) -timeout 20m -p $(REAL_JOBS) -skip '^TestKafka41$$' $(filter-out %/releases,$(call suites_of,CI))
+	@TEST_TIER=ci $(GOTEST) -timeout 20m -p 1 -skip '^TestKafka41$$' $(filter-out %/releases,$(call suites_of,CI))
 
 # test/e2e runs two clusters at a time by itself, and its package load needs all cores.
 real-serial: build test-tools

@@ -46,12 +46,24 @@ func TestSASLKafka39(t *testing.T) {
 	stand.Tier(t, stand.CI)
 	t.Parallel()
 	ctx := realBrokers(t)
-	s := newSecured(t, ctx, kafka.Kafka39, withGSSAPI)
+	kerberos := withoutGSSAPI
+	if stand.Includes(stand.Release) {
+		kerberos = withGSSAPI
+	}
+	s := newSecured(t, ctx, kafka.Kafka39, kerberos)
 	s.testMatrix(t, ctx, "auto", kafka.SASLHandshakeV0, kafka.SASLHandshakeV1)
-	s.testGSSAPI(t, ctx)
+	if kerberos == withGSSAPI {
+		s.testGSSAPI(t, ctx)
+	}
 	t.Run("monitor", func(t *testing.T) { s.testMonitor(t, ctx) })
-	t.Run("tokens only", func(t *testing.T) { s.testTokensOnly(t, ctx) })
-	t.Run("certificate and SASL", func(t *testing.T) { s.testCertificateAndSASL(t, ctx) })
+	t.Run("tokens only", func(t *testing.T) {
+		stand.Tier(t, stand.Release)
+		s.testTokensOnly(t, ctx)
+	})
+	t.Run("certificate and SASL", func(t *testing.T) {
+		stand.Tier(t, stand.Release)
+		s.testCertificateAndSASL(t, ctx)
+	})
 }
 
 // TestSASLKafka43 has the native broker: the oracle of what a user sees. tiergate makes

@@ -147,6 +147,8 @@ func runMaven(ctx context.Context, dir string, pom []byte) error {
 	cmd := exec.CommandContext(ctx, "mvn", "-q", "-B", "-f", "pom.xml", "dependency:copy-dependencies",
 		"-DoutputDirectory=lib", "-DexcludeArtifactIds=slf4j-reload4j")
 	cmd.Dir = tmp
+	// Maven runs too briefly to gain from the second compiler. The user's own options come last, so they win.
+	cmd.Env = append(os.Environ(), "MAVEN_OPTS=-XX:TieredStopAtLevel=1 "+os.Getenv("MAVEN_OPTS"))
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("mvn dependency:copy-dependencies: %w\n%s", err, tail(out, 4096))
 	}
