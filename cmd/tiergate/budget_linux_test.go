@@ -113,6 +113,7 @@ func TestBudgetsOfFiles(t *testing.T) {
 
 // One signal, or --timeout, ends a command that waits for a file.
 func TestStopWhileFilesAreRead(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	for _, line := range []string{
 		"check", "serve", "init -b 127.0.0.1:1 --command-config", "check -b 127.0.0.1:1 --tls-ca",
 		"offsets -b 127.0.0.1:1 --timeout 1s --command-config", "replicas -b 127.0.0.1:1 --timeout 1s --tls-cert",

@@ -14,10 +14,12 @@ import (
 	"tiergate/test/kit/bounded"
 	"tiergate/test/kit/fixture"
 	"tiergate/test/kit/reserved"
+	"tiergate/test/kit/stand"
 )
 
 // During an outage, the only cluster that responds to the new process is that of an outdated bootstrap server.
 func TestUpgradeBesideAnOutdatedBootstrapServer(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Parallel()
 	ports, err := kafka.FreePorts(5)
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"tiergate/test/kit/bounded"
 	"tiergate/test/kit/fixture"
 	"tiergate/test/kit/reserved"
+	"tiergate/test/kit/stand"
 )
 
 // nextPort returns the address with the next port.
@@ -50,6 +51,7 @@ func holdPort(t *testing.T, from string) net.Conn {
 // An outgoing connection uses a node's port: the other ports are served, /readyz names the
 // port, and tiergate listens on it once it is free.
 func TestPortHeldByConnection(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Parallel()
 	s := newServing(t)
 	node := nextPort(t, s.bootstrap)

@@ -28,6 +28,7 @@ import (
 	"tiergate/loadtest/rig/sim"
 	"tiergate/test/kit/bounded"
 	"tiergate/test/kit/reserved"
+	"tiergate/test/kit/stand"
 )
 
 // mistake is a login that fails, as flags and as the properties of a client. Either can be empty.
@@ -156,6 +157,7 @@ func brokerWith(t *testing.T, client string) string {
 
 // For each command that takes a login, each usual mistake gives a message with its cause, and with only that command's options.
 func TestMistakesOfLogins(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	ports := portsOfMistakes(t)
 	saveAs(t, "plain.properties", brokerWith(t, ""))
 	var all sync.WaitGroup

@@ -47,6 +47,7 @@ func wantCheck(t *testing.T, cluster *sim.Cluster, code int, pattern string, fla
 }
 
 func TestCheckOfAHungCopy(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Parallel()
 	cluster := sampleCluster(t, sim.Kafka41)
 	const healthy = `^No partition is overdue\. 7 of 7 partitions are on time\. [.\d]+ KiB are not uploaded yet\. The fullest disk is node 0's, at 90 %\.\n$`
@@ -94,6 +95,7 @@ func TestCheckNamesTheFullDiskOfAFollower(t *testing.T) {
 
 // A damaged replica is in sync, but would delete remote data as leader.
 func TestCheckMovesNoLeaderToADamagedReplica(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Parallel()
 	cluster := sampleCluster(t, sim.Kafka41)
 	stand.Must(t, cluster.MoveLeader("orders", 0, 0))
@@ -117,6 +119,7 @@ func TestCheckMovesNoLeaderToADamagedReplica(t *testing.T) {
 
 // In none of these cases would waiting help.
 func TestCheckGivesNoFalseAllClear(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Parallel()
 	deny := func(key kmsg.Key, err *kerr.Error) func(*sim.Cluster) {
 		return func(c *sim.Cluster) { c.Kfake().Fault(kfake.Fault{Keys: []kmsg.Key{key}, Err: err, Count: -1}) }

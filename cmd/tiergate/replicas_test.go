@@ -19,6 +19,7 @@ import (
 	"tiergate/internal/program"
 	"tiergate/loadtest/rig/sim"
 	"tiergate/loadtest/rig/tierlog"
+	"tiergate/test/kit/stand"
 )
 
 func wantReplicas(t *testing.T, cluster *sim.Cluster, args []string, wantCode int, want ...string) {
@@ -80,6 +81,7 @@ func TestReplicasWithoutDescribeConfigs(t *testing.T) {
 }
 
 func TestReplicasReadThroughOneNode(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Parallel()
 	cluster := startSim(t, sim.Options{Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled})
 	wantReplicas(t, cluster, []string{"--node", "1", "--read", "--sample", "2"}, program.ExitOK,

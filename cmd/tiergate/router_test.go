@@ -16,6 +16,7 @@ import (
 	"tiergate/test/kit/bounded"
 	"tiergate/test/kit/fixture"
 	"tiergate/test/kit/reserved"
+	"tiergate/test/kit/stand"
 )
 
 const largeHello = "; if a router in between cannot read a large TLS hello, try upstream.tls.groups: [X25519,P-256,P-384]"
@@ -63,6 +64,7 @@ func firstSegmentRouter(t *testing.T, broker string, refuse func(net.Conn)) (add
 
 // Each error names a setting, and that setting then works.
 func TestRouterThatReadsOneSegment(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	const unrecognizedName = "\x15\x03\x03\x00\x02\x02\x70"
 	ca := newAuthority(t, "ca")
 	cluster := startSecured(t, new(issue(t, ca, loopback("kafka"))))

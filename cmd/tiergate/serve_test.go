@@ -22,6 +22,7 @@ import (
 	"tiergate/proxy"
 	"tiergate/test/kit/bounded"
 	"tiergate/test/kit/fixture"
+	"tiergate/test/kit/stand"
 )
 
 // queued is the standard error of a command that runs in the test.
@@ -46,6 +47,7 @@ admin: {address: "127.0.0.1:%d"}
 // An event loop that hangs, here in a defect of the trace, makes the process unhealthy, so that it is
 // restarted.
 func TestHealthOfEventLoops(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Parallel()
 	cluster, err := sim.New(sim.Options{Brokers: 1})
 	if err != nil {
