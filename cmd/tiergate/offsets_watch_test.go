@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
 
@@ -38,14 +39,21 @@ func (w *tables) Write(b []byte) (int, error) {
 // Metadata requests to the advertised addresses.
 func watchUntil(t *testing.T, text string, flags ...string) string {
 	t.Helper()
-	ctx, stop := context.WithCancel(within(t))
-	defer stop()
-	out := &tables{most: 1, word: text, stop: stop}
-	run(append([]string{"offsets", "--watch", "--every", "100ms"}, flags...), program.Stop{Soon: ctx, Now: ctx}, out, io.Discard)
-	if !strings.Contains(out.String(), text) {
-		t.Errorf("no %q in\n%s", text, out)
+	// kgo picks the broker of a request at random, and only some picks give the text. After the first dial has timed
+	// out, at 10 s, the picks no longer do, so each attempt has a new client and ends before that.
+	const attempt = 9 * time.Second
+	var all string
+	for patience := within(t); patience.Err() == nil && !strings.Contains(all, text); {
+		ctx, stop := context.WithTimeout(patience, attempt)
+		out := &tables{most: 1, word: text, stop: stop}
+		run(append([]string{"offsets", "--watch", "--every", "100ms"}, flags...), program.Stop{Soon: ctx, Now: ctx}, out, io.Discard)
+		stop()
+		all += out.String()
 	}
-	return out.String()
+	if !strings.Contains(all, text) {
+		t.Errorf("no %q in\n%s", text, all)
+	}
+	return all
 }
 
 // A failed request does not end --watch, with --json either.
